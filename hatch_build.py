@@ -4,8 +4,6 @@ The release sets PROJECT_URL. Without it the README stays as it is, and there ar
 REVISION names the commit where the sources do not tell it.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import runpy

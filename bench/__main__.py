@@ -1,7 +1,5 @@
 """Run the benchmarks and print their tables. With --update, also rewrite the benchmarks page."""
 
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import os

@@ -1,7 +1,5 @@
 """Builds files that hold a snapshot archive as a server sends it, in HTTP chunked encoding."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

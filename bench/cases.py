@@ -1,7 +1,5 @@
 """The benchmark cases by name, in the order in which the page shows them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from bench.backup.encrypted import encrypted

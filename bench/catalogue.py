@@ -1,7 +1,5 @@
 """Measures the cost of listing and pruning many backups in a bucket."""
 
-from __future__ import annotations
-
 import dataclasses
 import io
 import os

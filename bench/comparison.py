@@ -1,7 +1,5 @@
 """Builds the rows of a table: times with or without a peer, peak memory, and counts."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The measured commands: bao-backup ("ours"), and peers that do part of its work with common tools."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Counts the requests of a routine backup into two targets that keep many backups."""
 
-from __future__ import annotations
-
 import dataclasses
 import sys
 import time

@@ -1,7 +1,5 @@
 """Formats the figures as the page for users, and as terminal output with targets for maintainers."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Measures the cost of `health` for a fleet whose clusters each have a secondary target."""
 
-from __future__ import annotations
-
 import json
 import os
 import statistics

@@ -1,7 +1,5 @@
 """Measures `secrets history` among many small backups in a distant bucket, against copying the folder."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Writes an encrypted snapshot with many KV secrets, without a server."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Measures `secrets restore --enable` of a disabled PKI engine with many revocations, in a real OpenBao."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Measures `restore --init` into three empty nodes, against the same steps done manually."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Measures decrypting every record of a backup, against reading the same file without keys."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 import time

@@ -1,7 +1,5 @@
 """The stores that contenders use: the settings to reach each store, and helpers to list and empty it."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

@@ -1,10 +1,7 @@
 """The sizes and round counts of the benchmarks, and the order in which contenders run."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
-from typing import TypeVar
 
 import msgspec
 from tests.harness.openbao.server_program import OPENBAO, VAULT
@@ -15,10 +12,8 @@ KIB = 1 << 10
 MIB = 1 << 20
 GIB = 1 << 30
 
-Result = TypeVar("Result")
 
-
-def in_turn(number: int, *contenders: Callable[[], Result]) -> list[Result]:
+def in_turn[Result](number: int, *contenders: Callable[[], Result]) -> list[Result]:
     """Run one round, in reverse order if `number` is odd, and return the results in argument order.
 
     The disk is synced before each contender, which would otherwise wait for the previous one's deletions to

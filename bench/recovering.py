@@ -1,7 +1,5 @@
 """Measures time and memory of `secrets restore --recursive` into a real OpenBao, against `bao kv put`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

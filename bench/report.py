@@ -1,7 +1,5 @@
 """The figures of a run, as `--json` stores them."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Measures restores into a real server, against the server's own CLI."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from tests.harness.openbao.cluster import RaftCluster

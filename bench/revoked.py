@@ -1,7 +1,5 @@
 """Measures `secrets diff --revoked` on two snapshots of a real OpenBao with many tokens."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Provides the folder and servers of one case, and runs contenders against them."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager

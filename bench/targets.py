@@ -1,7 +1,5 @@
 """Measures how long a failing primary target delays the backup to the fallback."""
 
-from __future__ import annotations
-
 import json
 import sys
 from concurrent.futures import ThreadPoolExecutor

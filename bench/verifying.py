@@ -1,7 +1,5 @@
 """Measures verifying a stored backup, against only downloading and hashing it."""
 
-from __future__ import annotations
-
 from bench.archives import Shape
 from bench.comparison import most_memory, timed
 from bench.contenders import ours, ours_on, rclone_to_sum

@@ -1,7 +1,5 @@
 """Back up a real local OpenBao, lose some secrets and then the whole server, and restore both."""
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """Draws the lines of a terminal as a static SVG."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from html import escape
 

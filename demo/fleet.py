@@ -3,8 +3,6 @@
 Only the statuses are fictional. The findings and the pages come from the manager's own code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta

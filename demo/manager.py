@@ -1,7 +1,5 @@
 """Runs `bao-backup serve` for the demo, with its document and a webhook that receives its notifications."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -4,8 +4,6 @@ make picture                     draw all pictures
 python -m demo.picture drill     draw only the named ones
 """
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs a command on a pseudo-terminal, and records the lines that remain on the screen."""
 
-from __future__ import annotations
-
 import codecs
 import os
 import pty

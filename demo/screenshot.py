@@ -6,8 +6,6 @@ The report covers a week of real backups, made with the clock set back. The stat
 clusters of `demo.fleet`.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tempfile

@@ -1,7 +1,5 @@
 """The terminal sessions that the manual shows. `/backups` is a placeholder for a temporary folder."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from demo.recording import Command

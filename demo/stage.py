@@ -1,7 +1,5 @@
 """The servers, documents and files that the recorded sessions use, all in one folder."""
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

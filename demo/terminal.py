@@ -1,7 +1,5 @@
 """The demo's terminal, which prints each command as typed, runs it, and shows all of its output."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

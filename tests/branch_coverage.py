@@ -3,8 +3,6 @@
 `make coverage` enables this plugin, and `tools/kept_coverage.py` reads the labels.
 """
 
-from __future__ import annotations
-
 import os
 from urllib.parse import quote
 

@@ -3,8 +3,6 @@
 `make slow-tests` measures the tests without servers, and rewrites `slow_tests.txt`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Generator
 from pathlib import Path

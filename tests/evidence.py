@@ -3,8 +3,6 @@
 With `--run-name`, a run gets a folder that no other run cleans up, and removes it if it passes.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shutil

@@ -5,8 +5,6 @@ Only marks and `slow_tests.txt` decide, so a commit runs the same tests on every
 which are the tests with the mark `repeat`.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

@@ -5,8 +5,6 @@ order. Tests with real servers keep their order, because a shared server would o
 test.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from typing import Any

@@ -5,8 +5,6 @@
 The CRDs in `deploy/crds` must be generated first. Helm renders the plain manifests from the chart.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 from pathlib import Path

@@ -5,8 +5,6 @@
 The site mirrors the project's folder layout, so links to files that are not pages also work there.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ The test folders mirror the source folders. For `src/bao_backup/core/catalog/nam
 `tests/core/catalog/test_names.py`, or all tests of that folder if there is no such file.
 """
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

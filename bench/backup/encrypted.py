@@ -1,7 +1,5 @@
 """Measures an encrypted backup of a real server into S3, against `curl | age | rclone`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bench.backup.filled import filled

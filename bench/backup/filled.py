@@ -1,7 +1,5 @@
 """Starts a real server and fills it with data by a restore, because writing each entry would take hours."""
 
-from __future__ import annotations
-
 import heapq
 import time
 from base64 import b64decode

@@ -6,8 +6,6 @@ The input is a snapshot file. This is a separate program, because OpenSSL reads 
 when a process starts.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import ssl

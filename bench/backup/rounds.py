@@ -1,7 +1,5 @@
 """Runs one round of backups: measures each contender and the floor, and checks what was stored."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Measures backups of real servers into a folder and into S3, against their peers and the floor."""
 
-from __future__ import annotations
-
 import re
 import statistics
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Creates many OpenBaoClusters in a control plane, and reads their status and Jobs as a user would."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import threading

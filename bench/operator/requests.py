@@ -1,7 +1,5 @@
 """Reads the manager's requests from the API server's audit log, while the log is being written."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Iterable, Iterator

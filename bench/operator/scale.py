@@ -1,7 +1,5 @@
 """Measures the operator with thousands of clusters on a real API server."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter, deque
 from collections.abc import Callable

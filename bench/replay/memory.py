@@ -1,7 +1,5 @@
 """Measures a run's peak memory: by snapshot size, by store, and with a cloud identity."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Runs the replay server as a subprocess for one archive, and reads when its requests arrived."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -9,8 +9,6 @@ line for each request: nanoseconds of the monotonic clock, method and path.
 It uses only the standard library, with a thread for each connection, and copies no byte before encrypting it.
 """
 
-from __future__ import annotations
-
 import json
 import mmap
 import os

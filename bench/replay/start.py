@@ -1,7 +1,5 @@
 """Measures how long a run takes to start."""
 
-from __future__ import annotations
-
 from bench.archives import Shape
 from bench.comparison import alone
 from bench.plan import MIB, Plan

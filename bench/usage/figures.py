@@ -1,7 +1,5 @@
 """Measures the resource usage of programs: wall time, CPU time and peak memory."""
 
-from __future__ import annotations
-
 import json
 import os
 import statistics

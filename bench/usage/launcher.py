@@ -6,8 +6,6 @@ This is a separate, small program that uses only the standard library. Linux inc
 spawn time in a child's peak memory, so a large parent would distort small figures.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

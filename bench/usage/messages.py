@@ -1,7 +1,5 @@
 """Records the lines that a program writes to stderr, with their arrival times."""
 
-from __future__ import annotations
-
 import os
 import time
 from dataclasses import dataclass, field

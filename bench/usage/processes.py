@@ -1,7 +1,5 @@
 """Reads the resource usage of running processes from /proc (proc(5))."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Errors name the limit or the line, and never the content: it may be a secret. No
 that may be one (`host.file_names`). A pipe may be read many times (`host.pipes`).
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import re
@@ -131,7 +129,7 @@ def _stdin_cache_key() -> Hashable:
     """Return stdin's cache key. For a pipe it is the inode, so "-" and /dev/stdin share their content."""
     try:
         status = os.fstat(sys.stdin.fileno())
-    except (OSError, ValueError):  # a program has replaced the stream
+    except OSError, ValueError:  # a program has replaced the stream
         return "standard input"
     return (status.st_dev, status.st_ino) if stat.S_ISFIFO(status.st_mode) else "standard input"
 

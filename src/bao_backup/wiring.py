@@ -1,7 +1,5 @@
 """Builds adapters from settings, and passes them to flows."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """A server for testing clients: it sends exactly the bytes that a test specifies."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """Reading YAML and JSON documents, whether written by hand or generated."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Reading a local snapshot file through the same interface as an object in a store."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The credentials in the folder of a mounted Secret."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A development server with its token in BAO_TOKEN, and an empty target."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

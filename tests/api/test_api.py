@@ -1,7 +1,5 @@
 """`bao_backup.api` returns typed results, raises typed errors, and prints nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime

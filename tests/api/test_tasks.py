@@ -1,7 +1,5 @@
 """Scrub, copy, prune and drill in the API behave like the commands, and raise an error on failure."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

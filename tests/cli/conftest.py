@@ -1,7 +1,5 @@
 """Fixtures that run the command line in this process, on a temporary folder."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The real commands withstand an attacker who can write to the bucket but has no key."""
 
-from __future__ import annotations
-
 import json
 import os
 import zlib

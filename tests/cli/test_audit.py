@@ -1,7 +1,5 @@
 """The audit trail records who used which command on what, without secrets."""
 
-from __future__ import annotations
-
 import json
 import os
 import socket

@@ -1,7 +1,5 @@
 """Commands run from cron: their output, and which cluster their failure notifications name."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -4,8 +4,6 @@ The alerts that a receiver has open must match the target's true state, and none
 repair. The true state comes from the injected faults, never from a command's result.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,7 +1,5 @@
 """Errors are one line, and --verbose adds the cause."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

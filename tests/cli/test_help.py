@@ -1,7 +1,5 @@
 """The version, and errors for wrong command lines."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

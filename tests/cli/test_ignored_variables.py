@@ -1,7 +1,5 @@
 """Every option can be given as a variable."""
 
-from __future__ import annotations
-
 import click
 import pytest
 from tests.cli.conftest import Command

@@ -1,7 +1,5 @@
 """`kubectl bao-backup`, the plugin that is installed with the program."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """An option overrides the setting that it names, and the rest of the document still applies."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """The commands and documents shown in the README and the manual are accepted by the program."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """A folder that the user may not enter causes a clear error, never an internal one."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The program as a process: closed pipes, Ctrl-C, terminals, and loaded modules."""
 
-from __future__ import annotations
-
 import os
 import pty
 import shutil

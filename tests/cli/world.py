@@ -1,7 +1,5 @@
 """A test configuration with its Secrets and a backup folder, and helpers to run the program on them."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

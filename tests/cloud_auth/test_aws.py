@@ -1,7 +1,5 @@
 """Logging in with an AWS identity: the proof is a complete, signed request for the token service (STS)."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 from collections.abc import Mapping

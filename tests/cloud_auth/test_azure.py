@@ -1,7 +1,5 @@
 """Logging in with an Azure identity: the proof is a token for the server's resource, and the VM's names."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Logging in with a Google Cloud service account: the proof is a token for one role of the server."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 

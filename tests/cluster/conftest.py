@@ -1,7 +1,5 @@
 """The control plane for the manager's tests. It has no scheduler: a stand-in node simulates the pods."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

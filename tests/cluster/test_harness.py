@@ -1,7 +1,5 @@
 """The Kubernetes cluster of the test harness behaves as the operator's tests assume."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Untrusted numbers and times are refused if they are outside safe limits."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import msgspec

@@ -1,7 +1,5 @@
 """Sizes, ages, durations and times in readable form."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone
 
 import pytest

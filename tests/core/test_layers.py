@@ -1,7 +1,5 @@
 """The core is pure: it imports few packages, and its modules do no I/O."""
 
-from __future__ import annotations
-
 import ast
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Plain HTTP is allowed to loopback addresses. For other hosts it must be permitted explicitly."""
 
-from __future__ import annotations
-
 import pytest
 
 from bao_backup.core.plain_http import is_remote_plain_http

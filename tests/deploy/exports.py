@@ -1,7 +1,5 @@
 """Writes small image layers, and exports of manifest lists, for the tests of the release's image check."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

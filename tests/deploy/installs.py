@@ -1,7 +1,5 @@
 """Sets of chart values, and the manager's expected RBAC permissions, shared by the tests of the chart."""
 
-from __future__ import annotations
-
 from typing import Any
 
 DIGEST = "sha256:" + "0123456789abcdef" * 4

@@ -1,7 +1,5 @@
 """Helpers that render the chart with Helm and pick objects out of the result."""
 
-from __future__ import annotations
-
 import functools
 import json
 import os

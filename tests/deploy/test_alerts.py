@@ -1,7 +1,5 @@
 """The alert rules, evaluated by a real Prometheus against the metrics that a manager would serve."""
 
-from __future__ import annotations
-
 import subprocess
 from datetime import timedelta
 

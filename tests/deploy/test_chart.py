@@ -1,7 +1,5 @@
 """The chart, rendered and checked by the real Helm."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

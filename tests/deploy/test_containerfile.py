@@ -1,7 +1,5 @@
 """The Containerfile and its lock files. `tests/cluster/node/test_image.py` inspects the built image."""
 
-from __future__ import annotations
-
 import fnmatch
 import re
 import shlex

@@ -1,7 +1,5 @@
 """The Debian package, under a real systemd: from `apt install` to a backup and a drill."""
 
-from __future__ import annotations
-
 import json
 import os
 import platform

@@ -1,7 +1,5 @@
 """`make check-image` passes a good manifest list, and stops a wrong one."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The release's check sees an image's files as a container would."""
 
-from __future__ import annotations
-
 import tarfile
 from pathlib import PurePosixPath
 

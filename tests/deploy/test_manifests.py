@@ -1,7 +1,5 @@
 """The generated files under `deploy` match what `make manifests` would write now."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

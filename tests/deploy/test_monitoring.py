@@ -1,7 +1,5 @@
 """The alerts and the dashboard use valid PromQL, and metrics that exist."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Part of the suite on the newest supported Python. All other tests run on the oldest."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

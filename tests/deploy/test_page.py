@@ -1,7 +1,5 @@
 """The pages about Kubernetes describe the installation correctly."""
 
-from __future__ import annotations
-
 import re
 
 import yaml

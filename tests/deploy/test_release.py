@@ -1,7 +1,5 @@
 """The parts of a release besides its packages."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

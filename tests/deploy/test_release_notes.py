@@ -1,7 +1,5 @@
 """The release notes are one version's section of the changelog."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

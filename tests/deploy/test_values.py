@@ -1,7 +1,5 @@
 """The chart's values: each one is documented, described by the schema, and refused when misspelt."""
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

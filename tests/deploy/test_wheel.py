@@ -1,7 +1,5 @@
 """The wheel's metadata and content."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Starts a restore as a separate process, and interrupts it at a named point."""
 
-from __future__ import annotations
-
 import json
 import signal
 import sys

@@ -4,8 +4,6 @@ There is a point before and after each call to a store or the server, named by t
 number. There is also one before and after each chunk that a method receives (`restore-chunk`, `put-chunk`).
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Runs the executor's restore against an in-memory site, and reads its result file."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path

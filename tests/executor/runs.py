@@ -1,7 +1,5 @@
 """Runs the executor's backup against an in-memory site, and reads its result file."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from pathlib import Path
 

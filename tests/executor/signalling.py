@@ -1,7 +1,5 @@
 """Sends signals to the test's own process at exact points of a run."""
 
-from __future__ import annotations
-
 import inspect
 import os
 import signal

@@ -1,7 +1,5 @@
 """The executor's backup run: success, failure and signals all produce a complete and correct result."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Iterator

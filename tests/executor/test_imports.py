@@ -1,7 +1,5 @@
 """The executor's imports: a run in a Job must not load what it does not use."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A backup run's requests to the store. Full listings and receipt reads grow with the number of backups."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import timedelta
 

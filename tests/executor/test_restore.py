@@ -1,7 +1,5 @@
 """The executor's restore: every outcome produces a result, which names the safety backup if one exists."""
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Wherever it is interrupted, a restore leaves either the old or the new data, and submits at most once."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Iterator
 from datetime import UTC, datetime

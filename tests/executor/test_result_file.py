@@ -1,7 +1,5 @@
 """A run's result file is either complete or missing. Special files are written in place."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

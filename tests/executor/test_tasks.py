@@ -1,7 +1,5 @@
 """The runner that all tasks share writes a result that names the user, even after a signal."""
 
-from __future__ import annotations
-
 import json
 import signal
 import socket

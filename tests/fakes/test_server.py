@@ -1,7 +1,5 @@
 """The in-memory cluster: injected faults take effect exactly where they are placed."""
 
-from __future__ import annotations
-
 import threading
 from hashlib import sha256
 

@@ -1,7 +1,5 @@
 """`FaultyStore`: a fault fails the chosen call, and has the intended effect on the stored objects."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Fake stores that keep objects intact, but each lack one feature or guarantee of a normal store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from msgspec.structs import replace

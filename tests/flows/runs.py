@@ -1,7 +1,5 @@
 """Run settings for flow tests, which pass the server and the store to the flow directly."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """A fake cluster, a bucket that holds an earlier backup, and helpers to run the backup flow on them."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Cancelling a run: by request, by deadline, during a wait, and from a signal handler."""
 
-from __future__ import annotations
-
 import signal
 import threading
 import time

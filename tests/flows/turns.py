@@ -1,7 +1,5 @@
 """Interleaves the store calls of several programs, one call at a time, in an order that the test chooses."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager

@@ -12,8 +12,6 @@ out of date when its pins change. A newer Go does not invalidate it, so a cache 
 Go.
 """
 
-from __future__ import annotations
-
 import argparse
 import fcntl
 import hashlib
@@ -25,7 +23,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TypeAlias
 
 from tests.harness import conda, quick, toolchain
 from tests.harness.conda import CondaPrograms, NewestPython
@@ -93,7 +90,7 @@ _IN_PROGRAMS = (
 #: Maps each conda-forge program to the target in whose folder `binary` finds it.
 PACKAGED = {"minio": MINIO, "mc": MC, "docker-compose": COMPOSE} | dict.fromkeys(_IN_PROGRAMS, PROGRAMS)
 #: Any installable target, whatever its source.
-AnyTarget: TypeAlias = Target | Package | Wheel | Wheels | PythonProgram | CondaPrograms | NewestPython
+type AnyTarget = Target | Package | Wheel | Wheels | PythonProgram | CondaPrograms | NewestPython
 TARGETS: dict[str, AnyTarget] = {
     target.name: target
     for target in (

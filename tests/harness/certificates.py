@@ -1,7 +1,5 @@
 """A private certificate authority that issues certificates for servers on loopback."""
 
-from __future__ import annotations
-
 import ipaddress
 import ssl
 from dataclasses import dataclass

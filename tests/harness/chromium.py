@@ -1,7 +1,5 @@
 """A real Chromium, driven through its DevTools pipes. It resolves no host other than 127.0.0.1."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

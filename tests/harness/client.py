@@ -1,7 +1,5 @@
 """A small HTTP client that talks to servers independently of the code under test."""
 
-from __future__ import annotations
-
 import json
 import select
 import ssl

@@ -4,8 +4,6 @@ python -m tests.harness.conda                     pins the newest versions of th
 python -m tests.harness.conda LOCK FRESH PLACE    installs LOCK into FRESH, which is later moved to PLACE
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import multiprocessing

@@ -4,8 +4,6 @@ python -m tests.harness.debian              if any are missing, fails and prints
 python -m tests.harness.debian --missing    prints the names of the missing packages
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

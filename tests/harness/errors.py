@@ -1,7 +1,5 @@
 """Errors of the harness itself, never of the code under test."""
 
-from __future__ import annotations
-
 
 class HarnessError(RuntimeError):
     """A server could not be built, started, reached or queried."""

@@ -4,14 +4,11 @@ Each server is built on first use if necessary, started once, and stopped at the
 pytest-xdist, every worker starts its own servers.
 """
 
-from __future__ import annotations
-
 import sys
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
-from typing import TypeAlias
 
 import pytest
 from tests.harness import build, forks, isolation
@@ -24,7 +21,7 @@ from tests.harness.storage.minio import Minio, OpenId
 from tests.harness.storage.s3_servers import S3_PROGRAMS, S3Server
 
 #: Returns a running cluster, given a program name from `PROGRAMS` and a number of nodes.
-ClusterOf: TypeAlias = Callable[[str, int], RaftCluster]
+type ClusterOf = Callable[[str, int], RaftCluster]
 #: The shared multi-node clusters, and whether the current test file has requested each.
 _in_use = pytest.StashKey[dict[RaftCluster, bool]]()
 

@@ -1,7 +1,5 @@
 """A stub HTTP server on loopback whose responses a test defines."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import socket

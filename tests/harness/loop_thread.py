@@ -1,13 +1,11 @@
 """An event loop in a separate thread, for servers that run during a test."""
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 import threading
 from collections.abc import Callable, Coroutine
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 from tests.harness.errors import HarnessError
 
@@ -15,8 +13,6 @@ from tests.harness.errors import HarnessError
 CLOSING = 40.0
 #: The number of files that an event loop watches for its own use: just its wake-up pipe.
 OWN_FILES = 1
-
-Answer = TypeVar("Answer")
 
 
 class LoopThread:
@@ -34,7 +30,7 @@ class LoopThread:
         asyncio.set_event_loop(self.loop)
         self.loop.run_forever()
 
-    def call(self, work: Coroutine[Any, Any, Answer], seconds: float = 120) -> Answer:
+    def call[Answer](self, work: Coroutine[Any, Any, Answer], seconds: float = 120) -> Answer:
         """Run a coroutine on the loop, and return its result or raise its exception.
 
         Call this from any thread except the loop's own.

@@ -1,7 +1,5 @@
 """Servers that are npm packages, pinned in `packages/` and installed beside the binaries."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Extracts the commands from a Markdown page, and runs them on a terminal as if a user had pasted them."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

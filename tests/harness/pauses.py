@@ -4,8 +4,6 @@ This exposes races in the tests and in the product. `--seed` reproduces the rand
 servers are doing when they are paused.
 """
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Iterable

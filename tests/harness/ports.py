@@ -5,8 +5,6 @@ may get it. These ports therefore lie below the kernel's ephemeral range, and ea
 own blocks.
 """
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

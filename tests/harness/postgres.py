@@ -1,7 +1,5 @@
 """Debian's PostgreSQL server on loopback, with password authentication."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import shutil

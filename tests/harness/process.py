@@ -3,8 +3,6 @@
 On Linux, a server is killed when the tests exit, so none is orphaned.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal
@@ -101,7 +99,7 @@ def kill_group(leader: int) -> None:
     """Send SIGKILL to the process group of a child that may have exited, but has not been reaped yet."""
     try:
         os.killpg(leader, signal.SIGKILL)
-    except (PermissionError, ProcessLookupError):
+    except PermissionError, ProcessLookupError:
         # macOS rejects a signal to a group whose processes have all exited. Linux accepts it.
         if sys.platform != "darwin":
             raise
@@ -110,7 +108,7 @@ def kill_group(leader: int) -> None:
 def _threads_of(pid: int) -> list[Path]:
     try:
         return list(Path(f"/proc/{pid}/task").iterdir())
-    except (FileNotFoundError, ProcessLookupError):  # the process was just reaped, or there is no /proc
+    except FileNotFoundError, ProcessLookupError:  # the process was just reaped, or there is no /proc
         return []
 
 

@@ -1,7 +1,5 @@
 """Notification receivers on loopback: a webhook and a real SMTP server."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

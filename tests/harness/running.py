@@ -1,7 +1,5 @@
 """The base class of everything that a test starts and stops."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from types import TracebackType
 from typing import Self

@@ -1,7 +1,5 @@
 """Refuses an installation that would fill the disk."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Finds a Go toolchain that is new enough, on the PATH or else in a Python wheel."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

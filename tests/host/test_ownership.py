@@ -1,7 +1,5 @@
 """When root works in a service user's folders, it leaves no files that would block that user."""
 
-from __future__ import annotations
-
 import errno
 import os
 import re

@@ -1,7 +1,5 @@
 """Ctrl-C at awkward moments: during a blocking call, and while the signal handler is being removed."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

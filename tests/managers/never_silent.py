@@ -3,8 +3,6 @@
 Each situation is one cluster of the same manager. Those that take weeks to arise start from a stored status.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 from datetime import UTC, datetime, timedelta

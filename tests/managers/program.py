@@ -1,7 +1,5 @@
 """A manager that sends itself SIGKILL before or after the n-th call of a given method."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -10,7 +8,6 @@ import sys
 from collections.abc import Awaitable
 from datetime import datetime
 from pathlib import Path
-from typing import TypeVar
 
 from bao_backup.adapters.local.runs import RunRow, RunTable
 from bao_backup.core.documents.status import BackupStatus, OperationLock, StartRun
@@ -25,8 +22,6 @@ from bao_backup.core.reconcile.backup.observed import (
 from bao_backup.managers.embedded import LocalManager
 from bao_backup.managers.logs import LineLog
 from bao_backup.ports.runtime import Runtime
-
-T = TypeVar("T")
 
 
 class Death:
@@ -81,7 +76,7 @@ class DyingRuntime:
     async def record_event(self, uid: str, event: RecordEvent) -> None:
         await self._hand_on("record_event", self._runtime.record_event(uid, event))
 
-    async def _hand_on(self, method: str, call: Awaitable[T]) -> T:
+    async def _hand_on[T](self, method: str, call: Awaitable[T]) -> T:
         self._death.enters(method)
         answer = await call
         self._death.leaves(method)

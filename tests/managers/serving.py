@@ -1,7 +1,5 @@
 """A `bao-backup serve` in a separate process, and the commands that talk to it."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

@@ -5,8 +5,6 @@ counters and the results of requests follow one by one. A test must therefore wa
 it asserts.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """A manager that is killed with SIGKILL at any step and restarted loses no slot and runs none twice."""
 
-from __future__ import annotations
-
 import os
 import signal
 

@@ -1,7 +1,5 @@
 """Documents are added and removed without a restart, and an invalid one never replaces a valid one."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The examples in docs/examples are valid and complete."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """The embedded manager's check of the permissions on its folders."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

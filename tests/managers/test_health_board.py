@@ -1,7 +1,5 @@
 """The health board rereads a cluster only when it has changed, or when time may change its findings."""
 
-from __future__ import annotations
-
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, World, _Clock
 
 from bao_backup.adapters.kubernetes.runtime.write_failures import GRACE_PERIOD, WriteFailures

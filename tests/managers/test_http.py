@@ -1,7 +1,5 @@
 """The manager's HTTP server under malformed, oversized and idle requests."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The operator's leader when CRDs come and go or watches miss changes, against an in-memory API."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 

@@ -1,7 +1,5 @@
 """Errors that libraries log become lines of the manager's log, without tracebacks and rate-limited."""
 
-from __future__ import annotations
-
 import io
 import json
 import logging

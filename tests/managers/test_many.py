@@ -1,7 +1,5 @@
 """Many clusters at once, documents that are removed during a run, idling, and a full disk."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import resource

@@ -1,7 +1,5 @@
 """Problems that stop the backups of `serve` reach a user by webhook, alert, `health` and status page."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

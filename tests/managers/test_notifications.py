@@ -1,7 +1,5 @@
 """Notifications of `serve` and of runs from cron, as processes with real receivers."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

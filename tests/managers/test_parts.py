@@ -1,7 +1,5 @@
 """Small parts of the manager: probes, metrics, the log, and the handling of run processes."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

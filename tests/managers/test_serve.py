@@ -1,7 +1,5 @@
 """`bao-backup serve`, `trigger` and `status`, as a user and a metrics scraper use them."""
 
-from __future__ import annotations
-
 import json
 import re
 import resource

@@ -1,7 +1,5 @@
 """`checkOnCreate` with `bao-backup serve`: a process checks a new or changed configuration."""
 
-from __future__ import annotations
-
 import pytest
 from tests.managers.serving import run_command, serving
 from tests.managers.site import Site

@@ -1,7 +1,5 @@
 """How `bao-backup serve` shuts down, when it refuses to start, and what it must not leak."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`health`, `status` and the metrics show the findings of a real `serve`."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

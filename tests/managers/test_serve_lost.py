@@ -1,7 +1,5 @@
 """A real `serve` loses its state or a document, and reports the loss."""
 
-from __future__ import annotations
-
 import shutil
 
 import pytest

@@ -1,7 +1,5 @@
 """A `bao-backup serve` process while `bao-backup restore` runs against the same cluster."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

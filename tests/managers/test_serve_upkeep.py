@@ -1,7 +1,5 @@
 """Scheduled scrubs, drills and copies under `bao-backup serve`."""
 
-from __future__ import annotations
-
 import os
 
 import pytest

@@ -1,7 +1,5 @@
 """Two independent managers with the same names, the same target and the same slot."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from pathlib import Path

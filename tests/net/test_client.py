@@ -1,7 +1,5 @@
 """bao-backup's own HTTP client: timeouts, size limits, and incomplete responses."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import threading

@@ -1,7 +1,5 @@
 """Choosing and using a proxy, with the conventions of the other programs that read the proxy variables."""
 
-from __future__ import annotations
-
 import pytest
 from tests.harness.certificates import Authority
 from tests.harness.http_server import HttpResponse, HttpServer

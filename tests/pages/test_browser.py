@@ -1,7 +1,5 @@
 """The pages in real Chromium: text is escaped, no other resource is loaded, and phones and keyboards work."""
 
-from __future__ import annotations
-
 import subprocess
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

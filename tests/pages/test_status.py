@@ -1,7 +1,5 @@
 """The content of the status page, and who may see it."""
 
-from __future__ import annotations
-
 import html
 import re
 import shlex

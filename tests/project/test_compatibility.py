@@ -1,7 +1,5 @@
 """The README names the servers that the tests run on, and no others."""
 
-from __future__ import annotations
-
 from tests.harness.openbao.server_program import PROGRAMS
 from tools.pages.compatibility import table, written
 

@@ -1,7 +1,5 @@
 """References to decision records name files that exist."""
 
-from __future__ import annotations
-
 import re
 
 from tests.project.tree import ROOT, text_files

@@ -1,7 +1,5 @@
 """The manual's diagrams match their Graphviz sources."""
 
-from __future__ import annotations
-
 import re
 from html import unescape
 from pathlib import Path

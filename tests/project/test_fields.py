@@ -1,7 +1,5 @@
 """The reference page of fields matches the structs and the CRDs."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

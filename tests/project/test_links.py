@@ -1,7 +1,5 @@
 """Every link from a Markdown page to a file or heading of the project resolves."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

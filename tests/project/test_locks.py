@@ -1,7 +1,5 @@
 """Installing from a lock file does not depend on releases that are newer than the lock."""
 
-from __future__ import annotations
-
 from tests.project.tree import ROOT, text_files
 
 SCRIPTS = (ROOT / "deploy/Containerfile", ROOT / "deploy/deb/build")

@@ -1,7 +1,5 @@
 """The reference page of metrics matches the metrics that the managers serve."""
 
-from __future__ import annotations
-
 import re
 
 from tools.pages.metrics import PAGE, page

@@ -3,8 +3,6 @@
 The provider is added to a copy of the sources as the recipe says, and then used.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

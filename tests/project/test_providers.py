@@ -1,7 +1,5 @@
 """Every storage provider has a record of facts, an adapter and policies."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The manual's terminal pictures are up to date and small, and reveal nothing about the recording machine."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from xml.etree import ElementTree as ET

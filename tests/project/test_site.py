@@ -1,7 +1,5 @@
 """The docs site builds without warnings, lists the user pages, and loads nothing from other hosts."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence

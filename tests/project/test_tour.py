@@ -1,7 +1,5 @@
 """Checks that the paths in CONTRIBUTING.md, the architecture page and the tests page exist."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Finds the project's source files, pages and other text files, for tests that scan them."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Fixtures of the end-to-end tests: the leak checker, a site, targets, and clusters filled with data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

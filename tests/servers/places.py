@@ -1,7 +1,5 @@
 """Backup targets for the tests, a bucket and a folder, which are read independently of bao-backup."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from pathlib import Path

@@ -3,8 +3,6 @@
 A `LeakChecker` records all output of these processes, and checks at the end that it contains no secret.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """The benchmarks run, and those results that do not depend on the machine's speed are correct."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import shutil

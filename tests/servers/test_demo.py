@@ -1,7 +1,5 @@
 """Tests of the demo and the recorded session, which `make demo` and `make picture` run."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """The leak checker of the end-to-end tests detects secrets."""
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 

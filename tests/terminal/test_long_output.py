@@ -1,7 +1,5 @@
 """Long output has the same form as short output."""
 
-from __future__ import annotations
-
 import pytest
 
 from bao_backup.terminal.long_output import MAX_FITTED_ROWS, print_json_list, print_long_table

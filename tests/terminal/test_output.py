@@ -1,7 +1,5 @@
 """Printing tables, pairs, messages and JSON, without passing control characters to a terminal."""
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -1,7 +1,5 @@
 """A typed key is never echoed, and the terminal is restored afterwards, even after Ctrl-C."""
 
-from __future__ import annotations
-
 import os
 import pty
 import select

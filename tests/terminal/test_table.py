@@ -1,7 +1,5 @@
 """Tables on terminals of any width."""
 
-from __future__ import annotations
-
 import click
 import pytest
 from hypothesis import given

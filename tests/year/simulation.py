@@ -4,8 +4,6 @@ The manager, runs, scrubs and drills are the real ones. The simulation keeps its
 independently of the product.
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

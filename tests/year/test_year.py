@@ -1,7 +1,5 @@
 """A seeded year with real snapshots of a busy server: no false or missed alarm, and an accurate report."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

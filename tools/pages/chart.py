@@ -3,8 +3,6 @@
 python -m tools.pages.chart    rewrite deploy/chart/README.md and files/defaults.yaml (make manifests)
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Generates the page of all commands and their options from the program itself."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections import Counter

@@ -3,8 +3,6 @@
 python -m tools.pages.compatibility      rewrite the table
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.harness.openbao.server_program import OLDEST_VAULT, OPENBAO, PROGRAMS

@@ -3,8 +3,6 @@
 python -m tools.pages.fields    rewrite docs/reference/fields.md (make manifests)
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

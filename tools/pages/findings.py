@@ -1,7 +1,5 @@
 """Rewrites the severities and remedies in docs/reference/findings.md from the code, keeping the meanings."""
 
-from __future__ import annotations
-
 import re
 
 from bao_backup.core.health.finding import CODES, Code

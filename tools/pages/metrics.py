@@ -3,8 +3,6 @@
 python -m tools.pages.metrics    rewrite docs/reference/metrics.md (make manifests)
 """
 
-from __future__ import annotations
-
 import yaml
 
 from bao_backup.managers.metrics import (

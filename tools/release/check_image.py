@@ -6,8 +6,6 @@ A builder can put one platform's libraries on another platform's base without an
 image would need emulation, so the check reads its ELF headers from the export.
 """
 
-from __future__ import annotations
-
 import argparse
 import subprocess
 import sys

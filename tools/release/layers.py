@@ -3,8 +3,6 @@
 https://github.com/opencontainers/image-spec/blob/v1.1.0/layer.md
 """
 
-from __future__ import annotations
-
 import tarfile
 from collections.abc import Iterable
 from pathlib import Path, PurePosixPath

@@ -3,8 +3,6 @@
 python -m tools.release.notes --source URL FILE      (make notes)
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

@@ -4,8 +4,6 @@ Records go to syslog, like those of `sudo`, and to the file named by BAO_BACKUP_
 a secret: `cli.audit` selects and redacts the parameters.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import pwd
@@ -102,6 +100,6 @@ def _read_jwt_subject(token_file: Path) -> str:
     try:
         _, payload, _ = token_file.read_text(encoding="utf-8").split(".")
         claims = json.loads(urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ""
     return _sanitize(str(claims.get("sub", ""))) if isinstance(claims, dict) else ""

@@ -1,7 +1,5 @@
 """Reads YAML documents from a file or a folder."""
 
-from __future__ import annotations
-
 import functools
 import json
 import re
@@ -147,7 +145,7 @@ def read_documents(path: Path) -> list[Document]:
         hint = _syntax_hint(text, *(mark.line for mark in marks if mark))
         hint = hint or "check the indentation and the quotes of that line, and of the one before it"
         raise ConfigurationError(doing, f"invalid YAML: {_format_yaml_error(error)}", hint=hint) from error
-    except (ValueError, KeyError):  # as for "0x_" or "!!bool maybe"; the cause would quote the value
+    except ValueError, KeyError:  # as for "0x_" or "!!bool maybe"; the cause would quote the value
         raise ConfigurationError(
             doing, "a value is invalid for its YAML type", hint="put the value in quotes"
         ) from None

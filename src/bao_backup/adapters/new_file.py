@@ -1,7 +1,5 @@
 """Creates files atomically: one from a stream, or several small ones together."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress

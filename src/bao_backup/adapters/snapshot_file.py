@@ -1,7 +1,5 @@
 """Exposes a local snapshot file through the read methods of the `Store` port."""
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Access to the operating system: the clock, credential files, memory settings and systemd."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import time

@@ -10,8 +10,6 @@ Nothing here prints, prompts or handles signals. Every failure raises a BaoBacku
 exit code of the command line.
 """
 
-from __future__ import annotations
-
 from bao_backup.api.catalogue import Catalogue, open_catalogue
 from bao_backup.api.drills import Keys
 from bao_backup.api.operation import Progress

@@ -1,7 +1,5 @@
 """`Catalogue`, the API's main class: lists, verifies, prunes and restores one cluster's backups."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """`Keys`, which says where a backup's keys are, and the API's restore drill."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from os import PathLike

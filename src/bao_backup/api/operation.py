@@ -3,8 +3,6 @@
 An operation's progress goes to the caller's callback, which can also cancel it.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Restores a whole cluster for the API."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from functools import partial

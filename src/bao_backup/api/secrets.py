@@ -1,14 +1,12 @@
 """`OpenBackup`: lists, reads, compares and restores the secrets and policies of a decrypted backup."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import wraps
 from itertools import chain
 from pathlib import Path
-from typing import Any, Concatenate, ParamSpec, TypeVar
+from typing import Any, Concatenate
 
 import msgspec
 
@@ -43,9 +41,6 @@ from bao_backup.flows.verify.source import SnapshotSource, open_source
 from bao_backup.flows.verify.trust import require_trusted
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import load_identities
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 _UNTRUSTED_HINT = (
     "choose another backup, and find out who else writes to the store; if you are sure that this one is "
@@ -91,7 +86,7 @@ class SecretDifference:
     note: str = ""
 
 
-def _with_failover(
+def _with_failover[**P, T](
     method: Callable[Concatenate[OpenBackup, P], T],
 ) -> Callable[Concatenate[OpenBackup, P], T]:
     """Decorate a method to retry with another copy if the backup turns out to be damaged or lost."""

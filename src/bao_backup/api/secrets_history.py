@@ -1,7 +1,5 @@
 """Finds the history of a secret, a folder or a policy for the API."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable
 from datetime import datetime

@@ -1,7 +1,5 @@
 """`Server`: the addresses of a cluster and its login, as the API's callers specify them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

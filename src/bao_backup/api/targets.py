@@ -1,7 +1,5 @@
 """The primary and secondary targets of a `Catalogue`, and the lookup of backups across them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 

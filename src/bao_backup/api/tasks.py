@@ -1,7 +1,5 @@
 """Runs scrub, copy and prune for the API: validates arguments as the CLI does, and raises failures."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
 from zoneinfo import available_timezones

@@ -3,8 +3,6 @@
 The command line is rewritten before it is parsed, so commands, hints and the audit trail know one spelling.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

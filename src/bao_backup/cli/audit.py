@@ -1,7 +1,5 @@
 """Defines which commands write to the audit trail, and which of their parameters are recorded."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The commands, by task. The help lists them from here, so that it imports none of them."""
 
-from __future__ import annotations
-
 #: Task -> command -> its module, and its line in the help. The order is that of a new user's needs.
 COMMANDS_BY_TASK = {
     "Get started": {

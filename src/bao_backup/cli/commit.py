@@ -1,7 +1,5 @@
 """Finds the commit that this program was built from. The build runs this file, so it uses only stdlib."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

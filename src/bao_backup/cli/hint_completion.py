@@ -3,8 +3,6 @@
 The lower layers write "run bao-backup accept NAME", since they do not know how the cluster was selected.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Warns of environment variables that look like ours, but have no effect. Values are never printed."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence

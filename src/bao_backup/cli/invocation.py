@@ -1,15 +1,11 @@
 """The context that the program gives to every command."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import click
 from click.globals import push_context
-
-T = TypeVar("T")
 
 
 class Invocation(NamedTuple):
@@ -21,7 +17,7 @@ class Invocation(NamedTuple):
     arguments: tuple[str, ...] = ()
 
 
-def bind_click_context(work: Callable[[], T]) -> Callable[[], T]:
+def bind_click_context[T](work: Callable[[], T]) -> Callable[[], T]:
     """Wrap `work` so that it sees the current click context, which is thread-local, in another thread."""
     context = click.get_current_context(silent=True)
 
@@ -33,7 +29,7 @@ def bind_click_context(work: Callable[[], T]) -> Callable[[], T]:
     return run
 
 
-def read_cached(file: Path, read: Callable[[Path], T]) -> T:
+def read_cached[T](file: Path, read: Callable[[Path], T]) -> T:
     """Return `read(file)`, cached until the file changes: a command may need a large file several times."""
     context = click.get_current_context(silent=True)
     cache: dict[object, T] = context.meta.setdefault("bao_backup.read", {}) if context else {}

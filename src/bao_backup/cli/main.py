@@ -1,7 +1,5 @@
 """The console script. It loads the program only after Ctrl-C is handled."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal
@@ -56,7 +54,7 @@ def run() -> None:
         os._exit(code)
     try:
         sys.stderr.flush()
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         sys.stderr = None  # Python would fail to flush it too, and exit with 120 instead of our code
     gc.freeze()  # collecting all modules at the exit takes a sixth of a short command's time
     sys.exit(code)

@@ -1,7 +1,5 @@
 """Adds --notify, --ping and --silent to commands that cron runs, and notifies receivers of the outcome."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import redirect_stdout, suppress

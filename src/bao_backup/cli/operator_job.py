@@ -1,7 +1,5 @@
 """Refuses the Jobs of the OpenBao operator, which start their image without arguments."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bao_backup.core.errors.configuration import ConfigurationError

@@ -1,7 +1,5 @@
 """Parses the current command line, and builds from it the commands printed for users to paste."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice

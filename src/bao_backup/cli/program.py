@@ -1,7 +1,5 @@
 """The command line: `bao-backup COMMAND`. Each command is loaded only when it is used."""
 
-from __future__ import annotations
-
 import io
 import os
 import sys

@@ -1,7 +1,5 @@
 """Completes the commands in findings with the options that select their cluster and manager."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Finds the secrets that were typed in the place of an argument or an option's value."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from itertools import pairwise

@@ -5,8 +5,6 @@ unexpected, and a command would take one for the key of a backup, and write it i
 `--identity FILE "$KEY"` leaves a whole key, which usage errors withhold.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from functools import partial

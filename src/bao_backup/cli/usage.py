@@ -4,8 +4,6 @@ Commands and options of restic, kubectl and vault that have no exact equivalent 
 errors, because our nearest command does something slightly different. Exact equivalents are in `aliases`.
 """
 
-from __future__ import annotations
-
 import re
 
 import click

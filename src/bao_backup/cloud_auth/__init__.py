@@ -4,8 +4,6 @@ The identity is found as in the same cloud's storage adapter. Each auth method h
 Nothing here calls OpenBao or Vault. Start with `prove_identity`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from importlib import import_module
 

@@ -4,8 +4,6 @@ The server forwards it to AWS STS, whose response names the signer. Source: Vaul
 method (API)", login.
 """
 
-from __future__ import annotations
-
 import os
 from base64 import b64encode
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ Sources: Vault documentation, "Azure auth method", login; Azure documentation, "
 Service".
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from functools import partial
@@ -73,7 +71,7 @@ def _fetch_vm_fields(url: str, context: RequestContext) -> Mapping[str, str]:
             "GET", f"{parts.scheme}://{parts.netloc}{_INSTANCE_METADATA_PATH}", {"Metadata": "true"}
         )
         instance = msgspec.json.decode(response.body, type=_Instance)
-    except (StorageError, msgspec.MsgspecError):
+    except StorageError, msgspec.MsgspecError:
         return {}  # metadata proxies for pods serve only tokens, and most roles need no names
     fields = {
         "subscription_id": instance.subscription_id,

@@ -3,8 +3,6 @@
 Source: Vault documentation, "Google Cloud auth method", login.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Rewrites hints about storage credentials, so that they fit a login to the server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

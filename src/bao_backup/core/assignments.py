@@ -3,8 +3,6 @@
 A line that sh cannot parse is taken literally, as in Docker and systemd, unless it contains shell syntax.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

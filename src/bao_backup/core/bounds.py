@@ -4,16 +4,11 @@ Anybody who can write to a bucket, a status or an annotation can write a size wi
 the year 9999. Both would cause overflows later, so they are refused when they are decoded.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
-from typing import TypeVar
 
 import msgspec
-
-T = TypeVar("T")
 
 _MAX_NUMBER = 2**63 - 1
 _VALID_YEARS = range(1970, 2201)
@@ -21,7 +16,7 @@ _VALID_YEARS = range(1970, 2201)
 _TIMESTAMP_PATTERN = re.compile(r"([0-9]{4})-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+(?:[Zz]|[+-][0-9:]+)?")
 
 
-def decode_json(body: bytes | str, kind: type[T]) -> T:
+def decode_json[T](body: bytes | str, kind: type[T]) -> T:
     """Decode untrusted JSON.
 
     Raises msgspec.MsgspecError for invalid JSON, a wrong type, or a number or time out of bounds.

@@ -1,14 +1,9 @@
 """Decodes users' files as editors, shells and terminals save them, and limits their depth and size."""
 
-from __future__ import annotations
-
 import json
 import re
 import unicodedata
 from enum import StrEnum
-from typing import TypeVar
-
-T = TypeVar("T")
 
 #: The limits of JSON, YAML and TOML. A cluster as kubectl prints it has 10 levels and some 300 values.
 MAX_DEPTH = 100
@@ -40,7 +35,7 @@ class LimitError(Exception):
     """The input exceeds a `Limit`, which is this error's message."""
 
 
-def check_shape(value: T) -> T:
+def check_shape[T](value: T) -> T:
     """Return a decoded value unchanged. Raises LimitError if it is too deep or too wide."""
     level: list[object] = [value]
     for _ in range(MAX_DEPTH + 1):

@@ -1,7 +1,5 @@
 """Formats counts, sizes, times, durations and text for display. The results are never parsed back."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

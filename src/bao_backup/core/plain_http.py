@@ -3,8 +3,6 @@
 Credentials and backups are sent over it only to loopback, or if a document sets `allowInsecure`.
 """
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 

@@ -3,8 +3,6 @@
 A product is one of the two names below, or empty if it is unknown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 
 OPENBAO = "OpenBao"

@@ -1,7 +1,5 @@
 """Quotes the values in commands that users paste into a shell. Any value may come from an attacker."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ Times are aware and in UTC, sizes are bytes, digests are lower-case hex SHA-256.
 camelCase, as in the documents.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Annotated
 

@@ -4,17 +4,11 @@
 the encryption in the document. So it refuses other formats and unknown fields.
 """
 
-from __future__ import annotations
-
-from typing import TypeVar
-
 import msgspec
 
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.values import Value
-
-S = TypeVar("S")
 
 #: The version of the format. Increase it if a field changes its meaning or its default. A new field needs no
 #: new version: it is only sent if it is set, and older readers refuse it.
@@ -35,7 +29,7 @@ def encode_settings(settings: Value) -> str:
     return msgspec.json.encode({"format": FORMAT, "settings": settings}).decode()
 
 
-def decode_settings(variable: str, text: str, kind: type[S]) -> S:
+def decode_settings[S](variable: str, text: str, kind: type[S]) -> S:
     """Decode the output of `encode_settings`. `variable` is the environment variable to name in errors.
 
     Raises:

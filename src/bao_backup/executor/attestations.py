@@ -1,7 +1,5 @@
 """Stores the result of a check as an attestation next to the backup."""
 
-from __future__ import annotations
-
 from bao_backup.core.attestations.statement import AttestationKind, Predicate
 from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.catalog.unsigned import is_signed

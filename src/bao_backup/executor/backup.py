@@ -1,7 +1,5 @@
 """Executes one backup, from its settings to its result, for `bao-backup backup`."""
 
-from __future__ import annotations
-
 import os
 import secrets
 from collections.abc import Callable, Mapping, Sequence

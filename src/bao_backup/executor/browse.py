@@ -1,7 +1,5 @@
 """Serves a backup from a throwaway drill server that keeps running for the caller."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@ A "damaged" mark is not proof, so the failed check is repeated, unless the user 
 backups and break-glass copies need not be damaged: retention never deletes them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Downloads a backup into a file, for the command and for the API."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bao_backup.adapters.new_file import create_atomically

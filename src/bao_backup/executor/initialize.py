@@ -1,7 +1,5 @@
 """Executes a restore into servers that are not initialised, for `bao-backup restore --init`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 

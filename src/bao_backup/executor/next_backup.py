@@ -1,11 +1,8 @@
 """The steps around a restore that concern the cluster's next backup. None of them can fail the restore."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -19,7 +16,6 @@ from bao_backup.host.blocking import call_with_timeout
 from bao_backup.ports import Store
 from bao_backup.wiring import load_signing_key
 
-P = TypeVar("P", bound=Proposal)
 #: Seconds that the target has for each step. In a disaster it may be down, and the restore must not wait.
 STEP_TIMEOUT = 10.0
 
@@ -44,7 +40,7 @@ class NextBackup:
         self._forecast: tuple[str, ...] = ()
         self.warnings: tuple[str, ...] = ()
 
-    def with_forecast(self, proposal: P) -> P:
+    def with_forecast[P: Proposal](self, proposal: P) -> P:
         """Return the proposal, with a warning added if the restore will make the next backup shrink.
 
         The backup to restore is compared with the cluster's newest backup, in the first target that responds.
@@ -107,7 +103,7 @@ def after_restore(step: Callable[[], None]) -> Iterator[None]:
     """Do the step after the restore in the `with` block, if the server may have applied it."""
     try:
         yield
-    except (RestoreSealedError, NodesNotJoinedError, RestoreUnknownError):
+    except RestoreSealedError, NodesNotJoinedError, RestoreUnknownError:
         step()
         raise
     step()

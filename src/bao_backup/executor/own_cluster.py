@@ -1,7 +1,5 @@
 """Finds the ID of the cluster that a document describes, without a login."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from bao_backup.core.errors.base import BaoBackupError

@@ -1,7 +1,5 @@
 """Pins and unpins a backup. If it is damaged, its good copies get the same pin."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Executes one restore, from its settings to its result, for `bao-backup restore`."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext

@@ -1,7 +1,5 @@
 """Pins the backups that a restore puts at risk, in the cluster's targets. Nothing here fails the restore."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """Applies the retention policy after a backup. Its failures never fail the backup."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 

@@ -4,14 +4,12 @@ However the run ends, the runner prints its warnings and writes its result to a 
 termination message.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Protocol, Self, TypeVar
+from typing import Protocol, Self
 
 from msgspec.structs import replace
 
@@ -57,11 +55,7 @@ class Outcome(Protocol):
         ...
 
 
-S = TypeVar("S", bound=Settings)
-O = TypeVar("O", bound=Outcome)  # noqa: E741 - an outcome
-
-
-def run_with_result(  # noqa: PLR0913 - most are keywords
+def run_with_result[S: Settings, O: Outcome](  # noqa: PLR0913 - most are keywords
     load: Callable[[], S],
     run: Callable[[S, RunContext], O],
     build_failure: Callable[[BaoBackupError, datetime, datetime], O],

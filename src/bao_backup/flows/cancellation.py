@@ -1,18 +1,13 @@
 """Cancels a run after a signal, or at its deadline."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import TypeVar
 
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
 from bao_backup.host.blocking import BackgroundCall
 from bao_backup.ports import Clock
-
-T = TypeVar("T")
 
 #: Seconds that a cancelled run has to clean up. This is long enough to abort an upload, and shorter than the
 #: time for which `serve` waits for the run.
@@ -118,7 +113,7 @@ class Cancellation:
         if error is not None:
             raise error
 
-    def wait_for(
+    def wait_for[T](
         self,
         work: Callable[[], T],
         grace: float = GRACE_SECONDS,
@@ -157,7 +152,7 @@ class Cancellation:
                     raise DeadlineError(
                         "finish the run", why, hint="check that the target is responding, then retry"
                     )
-        except (KeyboardInterrupt, SystemExit):
+        except KeyboardInterrupt, SystemExit:
             self.cancel("cancelled by the caller")
             call.wait(grace)
             raise

@@ -1,7 +1,5 @@
 """Waits for a cluster's leader and for its rate limits, and diagnoses a snapshot that it truncated."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from math import inf

@@ -1,7 +1,5 @@
 """The context of every flow: clock, cancellation and reporter."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from bao_backup.flows.cancellation import Cancellation

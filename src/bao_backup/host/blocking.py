@@ -3,16 +3,11 @@
 No signal or timer interrupts such a call, so it runs in a daemon thread that is abandoned on timeout.
 """
 
-from __future__ import annotations
-
 import contextvars
 import errno
 import threading
 import time
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 #: The name of these threads. The process does not wait for them when it exits.
 THREAD_NAME = "task"
@@ -60,7 +55,7 @@ class BackgroundCall:
             raise self._raised.pop()
 
 
-def call_with_timeout(seconds: float, work: Callable[[], T]) -> T:
+def call_with_timeout[T](seconds: float, work: Callable[[], T]) -> T:
     """Return the result of `work`, or raise its error. Raises TimeoutError, an OSError, after `seconds`."""
     return TimeoutCaller().call(seconds, work)
 
@@ -71,7 +66,7 @@ class TimeoutCaller:
     def __init__(self) -> None:
         self._last_call: BackgroundCall | None = None
 
-    def call(self, seconds: float, work: Callable[[], T]) -> T:
+    def call[T](self, seconds: float, work: Callable[[], T]) -> T:
         """Like `call_with_timeout`, but time out immediately while an earlier call is still blocked."""
         results: list[T] = []
         if self._last_call is None or self._last_call.wait(0):

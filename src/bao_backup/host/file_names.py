@@ -5,8 +5,6 @@ may have any form, so a name is shown only if it is evidently a path: it exists,
 folder, or it is spelled as only paths are. A message also shows short lower-case words, such as `token`.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

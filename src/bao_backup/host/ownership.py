@@ -5,8 +5,6 @@ the names in the folder, so root follows a link there only to something that the
 raise OSError.
 """
 
-from __future__ import annotations
-
 import errno
 import grp
 import os

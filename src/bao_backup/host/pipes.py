@@ -3,8 +3,6 @@
 Regular files are never cached, so reading one again picks up a rotated secret.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 import threading

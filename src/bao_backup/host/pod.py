@@ -1,7 +1,5 @@
 """Detects whether the process runs in a Kubernetes pod."""
 
-from __future__ import annotations
-
 import os
 
 

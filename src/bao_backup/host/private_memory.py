@@ -1,7 +1,5 @@
 """Keeps the secrets in this process's memory off the disk, and away from the user's other processes."""
 
-from __future__ import annotations
-
 import resource
 
 #: prctl's option (linux/prctl.h).

@@ -5,8 +5,6 @@ the storage library, which may retry for minutes, no handler runs. But Python wr
 into a file descriptor immediately, and another thread reads it there.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

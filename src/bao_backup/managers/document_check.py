@@ -1,7 +1,5 @@
 """Validates documents for the embedded manager. Sends no request, and needs neither Secrets nor state."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path

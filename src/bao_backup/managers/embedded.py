@@ -1,7 +1,5 @@
 """The embedded manager (`serve`): wires up the document files, the reconcile loop and signal handling."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Feeds the embedded manager's `HealthBoard`: its clusters, its saved state, and drill isolation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing
 from datetime import timedelta

@@ -1,13 +1,10 @@
 """Lists the targets that `serve` has not backed up to yet, beside its loop: new clusters', and moved ones."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from datetime import datetime
 from itertools import count
-from typing import TypeVar
 
 import msgspec
 
@@ -31,8 +28,6 @@ from bao_backup.flows.catalog.observe import list_newest, observe_target
 from bao_backup.host.blocking import BackgroundCall
 from bao_backup.ports import Clock
 from bao_backup.wiring import open_run_store, parse_trusted_keys
-
-T = TypeVar("T")
 
 #: How long one target may take, in seconds.
 LISTING_TIMEOUT = 15.0
@@ -128,7 +123,7 @@ class FirstListings:
             uid, row.version, with_listing(row.status, listing, spec, self._clock.now()), row.lock
         )
 
-    async def _list_target(
+    async def _list_target[T](
         self, document: OpenBaoCluster, name: str, read: Callable[[RunSettings, datetime], T]
     ) -> T | BaoBackupError:
         """List one target with `read`, in a thread that is abandoned if it hangs."""

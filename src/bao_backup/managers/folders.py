@@ -3,8 +3,6 @@
 Anyone who can write to them controls what is backed up, and where to.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The current findings of a manager and its clusters, for its HTTP server and its notifier."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime, timedelta

@@ -3,8 +3,6 @@
 Anyone on the network may connect, so the number of connections, the request size and the time are limited.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 import threading

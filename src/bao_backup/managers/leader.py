@@ -1,7 +1,5 @@
 """The operator's leader replica: a reconcile loop for clusters, one for restores, and the watches."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta

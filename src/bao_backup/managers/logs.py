@@ -1,7 +1,5 @@
 """The manager's log: one line per event, as text or as JSON. Secrets are never passed to it."""
 
-from __future__ import annotations
-
 import json
 import logging
 import sys

@@ -1,7 +1,5 @@
 """Prometheus metrics under the existing operator's names, computed from status and findings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime, timedelta
 from typing import NamedTuple
@@ -236,7 +234,7 @@ def _sample_value(
     try:
         number = get_value(cluster)
         return None if number is None else float(number)
-    except (OverflowError, ValueError, OSError):
+    except OverflowError, ValueError, OSError:
         return None
 
 

@@ -1,7 +1,5 @@
 """The thread in which a manager sends notifications, independently of its reconcile loop."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Iterator

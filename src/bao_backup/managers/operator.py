@@ -1,7 +1,5 @@
 """The manager on Kubernetes: leader election between its replicas, and their probes."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Callable, Coroutine, Sequence

@@ -1,7 +1,5 @@
 """Feeds the operator's clusters to its `HealthBoard`, and maintains their `Ready` condition."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta

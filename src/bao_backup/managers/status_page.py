@@ -1,7 +1,5 @@
 """The routes of the status page. It shows the manager's state, and sends no requests of its own."""
 
-from __future__ import annotations
-
 import threading
 from collections import OrderedDict
 from collections.abc import Callable, Sequence

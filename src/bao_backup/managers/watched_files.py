@@ -1,7 +1,5 @@
 """Polls the document files, and reloads them when they change."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Keeps the secrets in botocore's debug records out of the logs of a program that uses our API."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """The HTTP client for requests whose response fits into memory."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 import time

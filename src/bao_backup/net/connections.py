@@ -4,8 +4,6 @@ urllib3's pools are not used: they rewrite signed URLs, log them, and apply the 
 body.
 """
 
-from __future__ import annotations
-
 import logging
 import socket
 import ssl

@@ -4,8 +4,6 @@ They do not accept a client, so this module patches one method each of `requests
 behave normally, except in a thread that is inside `enforce_network_rules`.
 """
 
-from __future__ import annotations
-
 import smtplib
 import ssl
 import time

@@ -1,7 +1,5 @@
 """Chooses the proxy of a request: for stores, receivers, identity services, Kubernetes and servers."""
 
-from __future__ import annotations
-
 import os
 import socket
 from base64 import b64encode

@@ -4,8 +4,6 @@ A socket's timeout restarts with each byte, so a peer that trickles its headers 
 days.
 """
 
-from __future__ import annotations
-
 import io
 import socket
 import time

@@ -1,7 +1,5 @@
 """Creates TLS contexts, and reads the validity periods of certificates."""
 
-from __future__ import annotations
-
 import re
 import ssl
 import warnings

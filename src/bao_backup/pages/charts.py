@@ -1,7 +1,5 @@
 """The geometry of charts, in percent, so that they fit any screen and their texts keep their size."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Renders the templates. Every value is escaped, and pages load no other resources."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64encode
 from functools import cache

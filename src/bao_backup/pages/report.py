@@ -1,7 +1,5 @@
 """Renders the audit report as one self-contained HTML page without scripts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The status page of a manager: the fleet, and one cluster."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The port of OpenBao and Vault."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Protocol

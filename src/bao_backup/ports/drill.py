@@ -1,7 +1,5 @@
 """The ports of a restore drill: an isolated server's process, and the API calls that set it up."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Mapping
 from typing import Any, NamedTuple, Protocol
 
@@ -93,7 +91,7 @@ class ServerSetup(Protocol):
         """Restore a snapshot of `size` bytes by force. Returns when the server has accepted it."""
         ...
 
-    def snapshot(self) -> Generator[bytes, None, None]:
+    def snapshot(self) -> Generator[bytes]:
         """Stream a snapshot of the server's data."""
         ...
 

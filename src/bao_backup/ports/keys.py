@@ -1,7 +1,5 @@
 """The keys that flows decrypt backups with: `SealKey` for a cluster's seal, `Identity` for age."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Protocol

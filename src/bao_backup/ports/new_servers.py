@@ -1,7 +1,5 @@
 """The ports of a restore into servers that are not initialised yet."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Protocol
 

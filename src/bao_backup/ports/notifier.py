@@ -1,7 +1,5 @@
 """The ports for notifications: a receiver, and the store that records what was sent."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The clock of a run, and where it reports its progress."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The manager's ports for reading documents, saving status and starting runs."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:  # executors load this package, but must not load the manager's modules

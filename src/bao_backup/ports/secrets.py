@@ -4,8 +4,6 @@ A `Destination` receives items. A `TemporarySetting` is a mount setting that is 
 written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """The port of object stores and folders."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Runs a user's shell or command in the foreground, and never lets it outlive this process."""
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

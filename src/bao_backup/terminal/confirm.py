@@ -1,7 +1,5 @@
 """Prompts the user for confirmation on the terminal."""
 
-from __future__ import annotations
-
 import select
 import sys
 import termios

@@ -4,8 +4,6 @@ A `pip install` in a hint is rewritten to install into this program's own enviro
 belongs to another Python if bao-backup was installed with pipx, uv or a system package.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys
@@ -89,7 +87,7 @@ def _extras_requirement(extras: str) -> str:
     name = "bao-backup"
     try:
         origin = json.loads(distribution(name).read_text("direct_url.json") or "{}")
-    except (PackageNotFoundError, ValueError):
+    except PackageNotFoundError, ValueError:
         origin = {}
     url = str(origin.get("url", ""))
     if not url:

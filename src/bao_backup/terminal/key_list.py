@@ -1,7 +1,5 @@
 """Lists the storage keys of a snapshot. They may be many millions, so they are kept on disk."""
 
-from __future__ import annotations
-
 import tempfile
 from collections.abc import Iterator
 from itertools import islice

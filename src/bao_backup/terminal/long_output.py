@@ -1,10 +1,8 @@
 """Prints tables and JSON lists of any length, in constant memory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -17,10 +15,8 @@ MAX_FITTED_ROWS = 2000
 #: How many characters are written at once.
 _WRITE_BATCH_CHARS = 64 << 10
 
-T = TypeVar("T")
 
-
-def print_long_table(
+def print_long_table[T](
     columns: Sequence[str],
     items: Iterable[T],
     to_row: Callable[[T], Sequence[str]],

@@ -4,8 +4,6 @@ Any text may come from a receipt, a server or a secret, so control characters ar
 that people read. Output for programs is exact, unless it goes to a terminal.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Reports the progress of a run to a terminal or a log."""
 
-from __future__ import annotations
-
 import os
 import sys
 import time

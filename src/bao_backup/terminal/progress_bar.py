@@ -3,8 +3,6 @@
 Loads rich, so it is only imported for a terminal.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

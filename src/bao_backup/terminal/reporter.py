@@ -1,7 +1,5 @@
 """The protocol of a command's progress reporter, and a filter for runs without --verbose."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Prompts for secrets on the terminal, without echoing the input."""
 
-from __future__ import annotations
-
 import sys
 import termios
 from collections.abc import Iterator

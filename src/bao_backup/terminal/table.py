@@ -1,7 +1,5 @@
 """Formats tables: aligned columns that are wrapped or omitted to fit the terminal, and coloured states."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Collects the warnings of one command, whichever layer reports them, so that its result has them all."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """The recorded responses of a real OpenBao 2.4.4, from `tests/data/openbao-2.4.4/answers.json`."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The development server responds to every recorded call as a real OpenBao 2.4.4 did."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The development server beyond single calls: snapshots, restores, restarts and leadership."""
 
-from __future__ import annotations
-
 import gzip
 import threading
 import time

@@ -1,7 +1,5 @@
 """The isolation check of a drill passes only if the server's network has nothing but a loopback interface."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """Running a dynamically linked program in a root directory that contains only its libraries."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

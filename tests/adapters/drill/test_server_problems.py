@@ -1,7 +1,5 @@
 """Telling a drill server's own failure from one that the host machine caused."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

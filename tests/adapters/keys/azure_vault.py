@@ -3,8 +3,6 @@
 It uses TLS, because Azure's library sends no token without it.
 """
 
-from __future__ import annotations
-
 import json
 import ssl
 from base64 import urlsafe_b64decode, urlsafe_b64encode

@@ -1,7 +1,5 @@
 """A mock of AWS KMS and Google Cloud KMS on loopback, which decrypts one data key."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, b64encode
 

@@ -1,7 +1,5 @@
 """`prove --kms`: backups sealed by a cloud's key service are opened with the vendor's own library."""
 
-from __future__ import annotations
-
 import json
 import logging
 from base64 import b64encode

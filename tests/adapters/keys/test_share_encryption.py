@@ -1,7 +1,5 @@
 """`reseal --recipient`: each new unseal key is encrypted to its holder with age."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -1,7 +1,5 @@
 """The database of `serve`: one manager at a time, crash safety, schema versions, and its tables."""
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import os

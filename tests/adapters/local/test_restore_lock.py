@@ -1,7 +1,5 @@
 """`restore` and `serve` never work on a cluster at the same time, and no stale lock remains."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Clients for the scripted server."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.harness.certificates import Certificate

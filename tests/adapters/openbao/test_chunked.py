@@ -1,7 +1,5 @@
 """Decoding HTTP's chunked transfer coding, however the input is split."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """Finding the active node among addresses that are up, down, sealed, unresponsive, or not OpenBao."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 import time

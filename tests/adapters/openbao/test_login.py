@@ -1,7 +1,5 @@
 """Credentials are read and sent, refusals are explained, and tokens are revoked."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Connecting through proxies, with the variables that the `bao` and `vault` clients use."""
 
-from __future__ import annotations
-
 import os
 import socket
 import threading

@@ -1,7 +1,5 @@
 """Small queries to the server: capabilities, seal, token, markers, members, and node states."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """Uploading a snapshot for a restore: each failure, and what the server has received by then."""
 
-from __future__ import annotations
-
 import random
 import threading
 import time

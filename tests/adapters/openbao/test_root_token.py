@@ -1,7 +1,5 @@
 """Generating a root token from unseal keys, including malformed responses and refusals."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Restoring a single secret reports only an outcome that the server's response proves."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Requests to a live cluster go through `LeaderSession`, which knows which reads standbys serve."""
 
-from __future__ import annotations
-
 import ast
 import json
 

@@ -1,7 +1,5 @@
 """Streaming a snapshot from the server, and each way in which the stream can fail."""
 
-from __future__ import annotations
-
 import http.client
 import socket
 import threading

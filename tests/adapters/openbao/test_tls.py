@@ -1,7 +1,5 @@
 """Which certificates are trusted, and the errors for all others."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Behind a load balancer: responses from nodes other than the leader, rate limits, and listener limits."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Fixtures for a MinIO bucket behind a fault-injecting proxy."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Builds targets from flat keyword options, whether they belong to the target or to its provider."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bao_backup.core.documents.provider_options import AzureOptions, GcsOptions, S3Options

@@ -4,8 +4,6 @@ The faults are those that the vendors' SDKs retry: botocore's standard and legac
 RetryPolicy, and Cloud Storage documentation, "Retry strategy".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from itertools import count

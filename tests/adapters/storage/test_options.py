@@ -1,7 +1,5 @@
 """Document validation and the adapters agree on which options each provider supports."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

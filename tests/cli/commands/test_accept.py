@@ -1,7 +1,5 @@
 """`accept`: a run marks a backup that has shrunk a lot, and retention waits until a user accepts it."""
 
-from __future__ import annotations
-
 from tests.cli.commands.test_diff import archive
 from tests.cli.conftest import Command
 from tests.cli.world import DAY, FIRST, World

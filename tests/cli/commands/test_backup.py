@@ -1,7 +1,5 @@
 """`backup`: a single run, from an in-process server into a folder."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

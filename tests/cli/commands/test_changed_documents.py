@@ -1,7 +1,5 @@
 """After a document changes, `check`, the next run and `health` report what became of earlier backups."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """`bao-backup check`: its lines, exit codes, and settings."""
 
-from __future__ import annotations
-
 import json
 import signal
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`completion` prints valid scripts that complete commands and options."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

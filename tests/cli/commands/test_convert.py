@@ -1,7 +1,5 @@
 """`convert` writes documents that `check` accepts, and secrets into separate files."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`copy`: copies backups into a second target, which can then be used like the first."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`crds`: printed for kubectl, or written into a folder."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import yaml

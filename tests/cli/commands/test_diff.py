@@ -1,7 +1,5 @@
 """`diff`: two backups are compared without a key, from receipts or files."""
 
-from __future__ import annotations
-
 from tests.cli.conftest import Command
 from tests.cli.world import World
 from tests.core.snapshot.archives import GENUINE

@@ -1,7 +1,5 @@
 """`discard`: deleting a good backup needs --good, the last one is kept, and reports show each deletion."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """`download`: writes a backup to a file, completely or not at all."""
 
-from __future__ import annotations
-
 import os
 import stat
 import subprocess

@@ -1,7 +1,5 @@
 """`drill` without a real server: wrong options, and unsuitable programs."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

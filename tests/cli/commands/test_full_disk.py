@@ -1,7 +1,5 @@
 """Freeing space must work on a real file system that has no free block or no free inode."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

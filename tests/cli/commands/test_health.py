@@ -1,7 +1,5 @@
 """`health` as a monitoring plugin: one line of output, and the exit code 0, 1, 2 or 3."""
 
-from __future__ import annotations
-
 import os
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Holds on retention are shown with who set them and why, and their release is propagated to copies."""
 
-from __future__ import annotations
-
 import shutil
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """`init` writes a working configuration without secrets."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

@@ -1,7 +1,5 @@
 """`inspect` shows the contents of a snapshot, but never a value."""
 
-from __future__ import annotations
-
 import json
 import resource
 import subprocess

@@ -1,7 +1,5 @@
 """`key generate`, and backups that are signed with the generated key."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 from typing import Any

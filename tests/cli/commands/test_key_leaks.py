@@ -1,7 +1,5 @@
 """No unseal key or secret value leaks into output, tracebacks, files, arguments or core dumps."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

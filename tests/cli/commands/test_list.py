@@ -1,7 +1,5 @@
 """`list` and `show` print the backups in a store."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

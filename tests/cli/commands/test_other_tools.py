@@ -1,7 +1,5 @@
 """Snapshots from other tools: packed in an extra layer, made by Consul, or stored under other names."""
 
-from __future__ import annotations
-
 import os
 import random
 import re

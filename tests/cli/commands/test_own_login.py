@@ -1,7 +1,5 @@
 """Commands run by a user who has an AWS profile in their home folder."""
 
-from __future__ import annotations
-
 import pytest
 from tests.harness.http_server import HttpResponse, HttpServer
 from tests.harness.storage.tiered_s3 import BUCKET, TieredS3

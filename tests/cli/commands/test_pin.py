@@ -1,7 +1,5 @@
 """`pin` and `unpin` protect backups from retention."""
 
-from __future__ import annotations
-
 import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World, both

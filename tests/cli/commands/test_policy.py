@@ -1,7 +1,5 @@
 """`policy`: prints permissions for a document or the environment, as a script to paste or as JSON."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """`prove` opens the backup with the keys, or explains why it cannot, and never prints a key."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Verdicts of `prove` and `reseal`: a backup is marked as damaged only if its authentication fails."""
 
-from __future__ import annotations
-
 import os
 import re
 from base64 import b64decode

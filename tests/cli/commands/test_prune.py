@@ -1,7 +1,5 @@
 """`prune`: applies the retention policy on demand."""
 
-from __future__ import annotations
-
 import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import Answer, World, both

@@ -1,7 +1,5 @@
 """`report`: one report as a table, as JSON, and as an HTML page that an auditor can keep."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from html.parser import HTMLParser

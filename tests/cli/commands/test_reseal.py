@@ -1,7 +1,5 @@
 """`reseal`: makes a copy that new unseal keys open, as a file or in another target."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

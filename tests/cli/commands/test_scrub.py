@@ -1,7 +1,5 @@
 """`scrub`: verifies stored backups in rotation, and records each verification."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

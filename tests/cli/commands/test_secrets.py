@@ -1,7 +1,5 @@
 """`secrets`: reads individual secrets from a backup, without a server."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

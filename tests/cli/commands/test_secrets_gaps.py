@@ -1,7 +1,5 @@
 """`secrets` never silently omits a secret, and never shows an unreadable one as present."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Commands on a bucket with archived backups, lifecycle rules, or a non-default region."""
 
-from __future__ import annotations
-
 import os
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """`verify`: reads stored backups back, and checks them."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """Commands find the cluster, and explain wrong selections."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Any

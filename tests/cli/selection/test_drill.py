@@ -1,7 +1,5 @@
 """The keys of scheduled drills come from the files of a Secret, whose names say what they are."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

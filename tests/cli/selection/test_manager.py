@@ -1,7 +1,5 @@
 """Commands find the manager, and explain why they cannot reach it."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Which server and login `secrets restore` uses with a document."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

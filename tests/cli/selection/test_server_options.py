@@ -1,7 +1,5 @@
 """The server and the login are found in the same way as by OpenBao's and Vault's own tools."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Commands work on a target without any document, as when only the bucket and its credentials are left."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

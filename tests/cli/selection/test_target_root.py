@@ -1,7 +1,5 @@
 """The IDs, keys, URLs, times and locations that a command prints are accepted as input."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The user's token helper is found and called in the same way as by OpenBao's and Vault's own commands."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The fixtures for tests of the proxy."""
 
-from __future__ import annotations
-
 import resource
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """A small server that stands in for the API server behind the proxy."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import json

@@ -1,7 +1,5 @@
 """The proxy in front of the API server forwards and records requests, and injects faults by rule."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import time

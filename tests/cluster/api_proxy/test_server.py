@@ -1,7 +1,5 @@
 """The proxy in front of a real API server, including conflicts, watches and a restart of the server."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import time

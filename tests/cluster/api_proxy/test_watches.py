@@ -1,7 +1,5 @@
 """The proxy forwards watches, and can expire them, end them, or drop some of their events."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A document that is nested more deeply than Python parses by default."""
 
-from __future__ import annotations
-
 import json
 import sys
 

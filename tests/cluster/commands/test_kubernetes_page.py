@@ -1,7 +1,5 @@
 """The first backup of docs/start/kubernetes.md works after an installation of the chart."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`bao-backup trigger` and `status` against a manager on Kubernetes, reached through a kubeconfig."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """A pod that Kubernetes refuses is reported while its run is active, for backups, checks and restores."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

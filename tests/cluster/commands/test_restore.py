@@ -1,7 +1,5 @@
 """`bao-backup restore --kubernetes` creates an OpenBaoRestore and follows it. `status` lists restores."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

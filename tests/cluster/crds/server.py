@@ -1,7 +1,5 @@
 """An API server with our CRDs."""
 
-from __future__ import annotations
-
 from typing import Any, NamedTuple
 
 from tests.core.documents.restore_cases import S

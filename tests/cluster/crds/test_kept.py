@@ -1,7 +1,5 @@
 """On a real API server, our CRDs preserve other programs' fields, and make restores immutable."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Any

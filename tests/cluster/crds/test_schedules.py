@@ -1,7 +1,5 @@
 """A real API server refuses invalid schedules and time zones, but lets objects that have one be updated."""
 
-from __future__ import annotations
-
 import copy
 import json
 from importlib.resources import files

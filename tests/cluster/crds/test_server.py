@@ -1,7 +1,5 @@
 """A real API server with our CRDs validates documents as bao-backup's parser does, with few exceptions."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

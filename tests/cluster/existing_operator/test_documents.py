@@ -1,7 +1,5 @@
 """With the existing OpenBao operator's CRDs, its documents work unchanged, and the status is stable."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Releases 0.6 and 0.7 of the OpenBao operator: its admission policy on documents, and its new API group."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The commands of docs/how-to/moving.md work, and `check --kubernetes` reports the state at each step."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from contextlib import redirect_stdout

@@ -1,7 +1,5 @@
 """The stand-in for the existing operator, on a real API server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The stand-in CRDs have the fields of the existing OpenBao operator, and the sample documents fit them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Privilege escalations that someone could attempt with the token of the manager's account."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import deepcopy
 from typing import Any

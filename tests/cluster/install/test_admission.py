@@ -1,7 +1,5 @@
 """The chart's admission policies on a real API server refuse the known attacks."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

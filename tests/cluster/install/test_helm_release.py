@@ -1,7 +1,5 @@
 """Installing, upgrading and uninstalling the Helm chart on a real API server. No pod runs here."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """An installation of the chart on a real API server, and the permissions of its manager."""
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections.abc import Iterator, Sequence

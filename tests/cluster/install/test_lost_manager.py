@@ -1,7 +1,5 @@
 """What the commands report when a release of the chart has lost its Role, or was uninstalled."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """A real API server accepts the objects of runs, in a namespace that enforces Pod Security."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from copy import deepcopy
 from typing import Any

@@ -1,7 +1,5 @@
 """A Helm release with the hook of docs/how-to/before-an-upgrade.md, and a shell for the page's commands."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

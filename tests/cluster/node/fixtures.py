@@ -1,7 +1,5 @@
 """Fixtures for real backups on a real node. Each module gets one namespace, manager and leak checker."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -4,8 +4,6 @@ They run on a real Kubernetes. `record_jobs.py` records the resulting objects, a
 checks that the node still behaves the same.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field

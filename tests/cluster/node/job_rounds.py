@@ -1,7 +1,5 @@
 """Runs all cases of Jobs at the same time on a control plane, and returns the observed objects."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from datetime import timedelta

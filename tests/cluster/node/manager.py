@@ -1,7 +1,5 @@
 """A manager for real backups: a local process with exactly the permissions that the chart grants."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from pathlib import Path

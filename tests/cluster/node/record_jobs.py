@@ -4,8 +4,6 @@ python -m tests.cluster.node.record_jobs            all cases; needs a node, and
 python -m tests.cluster.node.record_jobs CASE...    only these; those without a kubelet need no root
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

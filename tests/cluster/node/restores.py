@@ -1,7 +1,5 @@
 """Helpers for restores by real Jobs on a real node. They also count the restore requests to OpenBao."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """OpenBao or Vault in pods of a real node, with the names, labels, probe and Services of its Helm chart."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """A namespace on a real node with real backups, and a check of all outputs for secrets."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import secrets

@@ -5,8 +5,6 @@ OpenBao and MinIO use TLS with a private CA. At the end, all output, objects and
 secrets.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime, timedelta

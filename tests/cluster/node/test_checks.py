@@ -1,7 +1,5 @@
 """Checks, copies and hooks on a real node: real Jobs, with a JWT, OpenBao and MinIO."""
 
-from __future__ import annotations
-
 import secrets
 import signal
 import subprocess

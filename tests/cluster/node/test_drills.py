@@ -1,7 +1,5 @@
 """Drills on a real node: a real OpenBao in a `restricted` pod, in its own network namespace."""
 
-from __future__ import annotations
-
 import base64
 import os
 from typing import Any

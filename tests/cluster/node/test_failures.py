@@ -3,8 +3,6 @@
 All failing runs start at the same time, because three of them take two minutes: their pods cannot start.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator
 from contextlib import contextmanager

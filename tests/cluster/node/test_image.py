@@ -1,7 +1,5 @@
 """The contents of the image that is built from `deploy/Containerfile` and runs on the node."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Jobs on a real node succeed, fail or get stuck, and the manager derives the reason from their objects."""
 
-from __future__ import annotations
-
 import pytest
 from tests.adapters.kubernetes.job_outcome.recorded import EXPECTED, Seen
 from tests.adapters.kubernetes.job_outcome.verdicts import check

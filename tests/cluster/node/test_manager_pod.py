@@ -1,7 +1,5 @@
 """The installed manager: two pods from the chart, with the image, on a real node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

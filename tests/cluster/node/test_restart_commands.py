@@ -1,7 +1,5 @@
 """The printed commands that restart a server's pod, pasted as one block on a real node."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -3,8 +3,6 @@
 One OpenBao is backed up, changed and restored repeatedly. Its audit log shows how many snapshots it was sent.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """`bao-backup operator` as a separate process, with its log."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Names for the API writes that the manager makes during a requested backup."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """A namespace with clusters, an account for a manager, and the manager's proxy to the API server."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence

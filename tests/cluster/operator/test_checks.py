@@ -1,7 +1,5 @@
 """`checkOnCreate` on a real API server: a Job checks the configuration, and a condition has the result."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A manager that is killed at any write, and started again, makes each backup once."""
 
-from __future__ import annotations
-
 import itertools
 from contextlib import nullcontext
 

@@ -1,7 +1,5 @@
 """Invalid documents are reported by field, and do not affect others."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A conflict, an error or a lost response at any write of a run does not change the outcome."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Runs that fail, are deleted or cannot be created are reported, and leave no lock."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """One of several managers leads. Another one takes over after a crash, and at once after a release."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import dataclass

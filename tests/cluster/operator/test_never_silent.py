@@ -1,7 +1,5 @@
 """Whatever stops the operator's backups is reported: by webhook, alert, `health` and the status page."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The operator's notifications: only the leader sends them, and its successor knows which were sent."""
 
-from __future__ import annotations
-
 import zlib
 from base64 import b64decode
 

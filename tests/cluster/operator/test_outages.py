@@ -1,7 +1,5 @@
 """The manager loses no work when the API server restarts, watches expire, or events are lost."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from typing import Any

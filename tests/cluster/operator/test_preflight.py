@@ -1,7 +1,5 @@
 """Whatever blocks a run is reported, no Job starts meanwhile, and the run starts once the block is gone."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

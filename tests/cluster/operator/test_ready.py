@@ -1,7 +1,5 @@
 """The condition `Ready`, as kubectl reads it, beside the conditions of another operator."""
 
-from __future__ import annotations
-
 import pytest
 from tests.cluster.operator.site import SELDOM
 from tests.harness.kubernetes import existing_operator

@@ -1,7 +1,5 @@
 """A request by annotation is first recorded in the status, then cleared, and runs exactly once."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The manager handles hundreds of clusters at once, and leaves the API server alone while nothing is due."""
 
-from __future__ import annotations
-
 import time
 from collections import defaultdict
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The limit on concurrent runs, with a real API server."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

@@ -1,7 +1,5 @@
 """A run from its slot or request to its status, as the API server shows it."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Behaviour that takes minutes by design: pods that never start, and retries of scheduled backups."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 import pytest

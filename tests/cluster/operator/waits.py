@@ -1,7 +1,5 @@
 """Waits for states that no single object shows: an idle manager, and a quota that is in force."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from tests.cluster.operator.program import Operator

@@ -1,7 +1,5 @@
 """Helpers that request, inspect and wait for restores in a site's namespace."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Protocol
 

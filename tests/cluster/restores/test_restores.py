@@ -1,7 +1,5 @@
 """Restores from the creation of their documents to their results, as the API server shows them."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

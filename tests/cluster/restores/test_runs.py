@@ -1,7 +1,5 @@
 """If a restore's Job is deleted at any time, even while the manager dies, it gets at most one pod."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from typing import Any

@@ -1,7 +1,5 @@
 """The contract of a drill's isolated server, tested on a real server and on the in-memory fake."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Callable, Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The `Notifier` contract for each kind of receiver, the built-in notifiers, and parsing of receivers."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import json

@@ -1,7 +1,5 @@
 """Notification services that go through apprise, tested on loopback mocks against their vendors' rules."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from urllib.parse import urlsplit

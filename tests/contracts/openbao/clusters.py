@@ -1,7 +1,5 @@
 """The clusters against which the `Bao` contract is tested."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from enum import StrEnum
 from functools import cache

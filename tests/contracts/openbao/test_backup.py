@@ -1,7 +1,5 @@
 """The `Bao` contract for backups, tested in memory, on the development server and on a real server."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

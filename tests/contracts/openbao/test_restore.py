@@ -1,7 +1,5 @@
 """The `Bao` contract for restores, tested in memory, on the development server and on a real server."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 

@@ -1,14 +1,12 @@
 """Stages for the contract of the Kubernetes restore runtime: an in-memory API and a real API server."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Coroutine, Iterator, Mapping
 from contextlib import AsyncExitStack, contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 import pytest
 from tests.adapters.kubernetes.api.in_memory import ApiInMemory, client_of, served
@@ -30,7 +28,6 @@ from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 
-T = TypeVar("T")
 Json = dict[str, Any]
 NAME, CLUSTER, RUN = "back", "bao", "restore-back"
 KEY = "default/bao/2026-11-22T02-00-00Z-0123abcd.snap"
@@ -74,7 +71,7 @@ class _Stage(ABC):
     @abstractmethod
     def _end_run(self, *, well: bool) -> None: ...
 
-    def do(self, call: Coroutine[Any, Any, T]) -> T:
+    def do[T](self, call: Coroutine[Any, Any, T]) -> T:
         return self._loop.run(call)
 
     def close(self) -> None:

@@ -1,13 +1,11 @@
 """The contract's stage for the Kubernetes runtime: a real API server, and pods that the test finishes."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from kubernetes_asyncio.client import ApiClient
@@ -26,7 +24,6 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 
-T = TypeVar("T")
 Json = dict[str, Any]
 CLUSTER = "bao"
 CLUSTERS = "/apis/openbao.org/v1alpha1/namespaces/{}/openbaoclusters"
@@ -87,7 +84,7 @@ class OnKubernetes:
         self.do(runtime.initial_sync([self.namespace]))
         return runtime
 
-    def do(self, call: Coroutine[Any, Any, T]) -> T:
+    def do[T](self, call: Coroutine[Any, Any, T]) -> T:
         return self._loop.run(call)
 
     def close(self) -> None:

@@ -1,13 +1,11 @@
 """The restore runtimes against which the contract is tested. To add one, list it in `RUNTIMES`."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import pytest
 from tests.contracts.runtime.kubernetes_restores import on_api_in_memory, on_kubernetes
@@ -20,7 +18,6 @@ from bao_backup.core.reconcile.backup.observed import RecordEvent
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.ports.runtime import RestoreRuntime, Runtime
 
-T = TypeVar("T")
 #: The names of the restore document, its cluster and its run.
 NAME, CLUSTER, RUN = "back", "bao", "restore-back"
 KEY = "default/bao/2026-11-22T02-00-00Z-0123abcd.snap"
@@ -49,7 +46,7 @@ class RestoreStage(Protocol):
     def cluster_uid(self) -> str:
         """The cluster's uid."""
 
-    def do(self, call: Coroutine[Any, Any, T]) -> T:
+    def do[T](self, call: Coroutine[Any, Any, T]) -> T:
         """Run a port's coroutine, and return its result."""
 
     def request_restore(self, name: str = NAME, **spec: object) -> str:
@@ -90,7 +87,7 @@ class InMemory:
         self.clusters.put_document(parse_cluster(document({"metadata.name": CLUSTER}), strict=True))
         self.uid = self.request_restore()
 
-    def do(self, call: Coroutine[Any, Any, T]) -> T:
+    def do[T](self, call: Coroutine[Any, Any, T]) -> T:
         return asyncio.run(call)
 
     def request_restore(self, name: str = NAME, **spec: object) -> str:

@@ -1,7 +1,5 @@
 """The runtimes against which the contract is tested. To add one, list it in `RUNTIMES`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
@@ -9,7 +7,7 @@ from collections.abc import Coroutine, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import pytest
 from msgspec.structs import replace
@@ -31,7 +29,6 @@ from bao_backup.core.run.environment import to_environment
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.ports.runtime import Runtime
 
-T = TypeVar("T")
 SLOT = datetime(2026, 11, 22, 2, tzinfo=UTC)
 HEALTHY = Health(ready=True)
 
@@ -54,7 +51,7 @@ class Stage(Protocol):
     def probes_health(self) -> bool:
         """Whether the manager probes the server's health itself."""
 
-    def do(self, call: Coroutine[Any, Any, T]) -> T:
+    def do[T](self, call: Coroutine[Any, Any, T]) -> T:
         """Run a port's coroutine, and return its result."""
 
     def change_document(self) -> None:
@@ -89,7 +86,7 @@ class InMemory:
         self.runtime = MemoryRuntime(SystemClock(), lambda _: HEALTHY)
         self.runtime.put_document(self._document)
 
-    def do(self, call: Coroutine[Any, Any, T]) -> T:
+    def do[T](self, call: Coroutine[Any, Any, T]) -> T:
         return asyncio.run(call)
 
     def change_document(self) -> None:
@@ -155,7 +152,7 @@ class OnThisMachine:
         settings = settings_from_document(document, str(self._site.secrets))
         return to_environment(replace(settings, key=run.key, slot=run.slot))
 
-    def do(self, call: Coroutine[Any, Any, T]) -> T:
+    def do[T](self, call: Coroutine[Any, Any, T]) -> T:
         return asyncio.run(call)
 
     def change_document(self) -> None:

@@ -1,7 +1,5 @@
 """The contract of the `RestoreRuntime` port, tested on every implementation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """The contract of the `Runtime` port, tested on every implementation."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

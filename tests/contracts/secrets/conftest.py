@@ -1,7 +1,5 @@
 """Starts one server of each program, fills it with the scenarios, backs it up once, and empties it."""
 
-from __future__ import annotations
-
 import tempfile
 from contextlib import ExitStack, nullcontext
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The building blocks of a scenario, and the server that a scenario runs on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any

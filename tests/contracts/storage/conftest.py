@@ -1,7 +1,5 @@
 """Runs the storage tests on each kind of store, or with `--store=URL` only on the user's own store."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

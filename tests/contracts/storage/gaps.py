@@ -1,7 +1,5 @@
 """The known gaps of S3 servers: the name of each test that is expected to fail, with the reason."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 _OVERWRITES = "it ignores If-None-Match: a second object takes the place of the first"

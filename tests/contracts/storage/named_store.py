@@ -1,7 +1,5 @@
 """Runs the contract in the user's own bucket. Each test gets a new folder, which is emptied afterwards."""
 
-from __future__ import annotations
-
 import os
 import secrets
 from collections.abc import Iterator

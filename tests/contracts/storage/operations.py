@@ -1,15 +1,11 @@
 """Helpers that the storage tests share."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 from bao_backup.ports import Store
 
-T = TypeVar("T")
 MIB = 1024 * 1024
 KEY = "backups/production/bao/2026-11-22T02-00-00Z-0123abcd.snap"
 
@@ -33,7 +29,7 @@ def keys(store: Store, prefix: str = "") -> list[str]:
     return [stored.key for stored in store.list(prefix)]
 
 
-def beside(look: Callable[[], T]) -> T:
+def beside[T](look: Callable[[], T]) -> T:
     """Call `look` in another thread: an upload's source must not call the store that is reading it."""
     with ThreadPoolExecutor(1) as pool:
         return pool.submit(look).result()

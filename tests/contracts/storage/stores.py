@@ -1,7 +1,5 @@
 """The stores against which the contract is tested. To add one, list it in `STORES`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cache

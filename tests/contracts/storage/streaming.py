@@ -4,8 +4,6 @@ It reads one JSON object from stdin, with settings, credentials, key, blocks (of
 prints by how many KiB its memory grew. With `hold`, it prints "held" after the last block, and then waits.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """The storage probes of `check` pass on every store, and leave nothing behind."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

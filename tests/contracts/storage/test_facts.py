@@ -1,7 +1,5 @@
 """The bucket settings that `Store.describe` reports, tested on each store and on stub servers."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

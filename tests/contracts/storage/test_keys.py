@@ -1,7 +1,5 @@
 """The object keys that every store accepts, and those that every store refuses."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

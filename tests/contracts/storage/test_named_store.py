@@ -1,7 +1,5 @@
 """Running the storage tests with `--store` must not touch the user's objects, or leave any behind."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

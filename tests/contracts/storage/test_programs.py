@@ -1,7 +1,5 @@
 """Uploads from a separate process: memory stays bounded, and a killed upload leaves nothing visible."""
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -1,7 +1,5 @@
 """The contract of the `Store` port, tested on every implementation."""
 
-from __future__ import annotations
-
 import threading
 import traceback
 import tracemalloc

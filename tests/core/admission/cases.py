@@ -4,8 +4,6 @@ Each refused case is a way to gain something: a foreign image, other people's Se
 server.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 B = "spec.backup"

@@ -1,7 +1,5 @@
 """Allowlists for tests."""
 
-from __future__ import annotations
-
 import msgspec
 
 from bao_backup.core.admission.allowlist import Allowlist

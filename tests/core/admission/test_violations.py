@@ -1,7 +1,5 @@
 """Which images, Secrets, volumes and addresses a document may use, depending on the installer's allowlist."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """Builds variants of a real server's snapshot, with changed records and valid sealed checksums."""
 
-from __future__ import annotations
-
 import os
 from base64 import b64encode
 from collections.abc import Mapping

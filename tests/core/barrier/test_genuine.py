@@ -1,7 +1,5 @@
 """Decrypting a real server's snapshot, from the unseal key through the keyring to the records."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 

@@ -1,7 +1,5 @@
 """Malformed input from a snapshot or a user is parsed, skipped or refused, and no error shows a key."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 
 import msgspec

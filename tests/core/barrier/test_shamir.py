@@ -1,7 +1,5 @@
 """Shamir's secret sharing in the servers' share format."""
 
-from __future__ import annotations
-
 from itertools import combinations
 
 import pytest

@@ -1,7 +1,5 @@
 """Enough right unseal keys open a seal even among wrong ones, and each wrong key is identified."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

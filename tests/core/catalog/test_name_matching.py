@@ -1,7 +1,5 @@
 """Resolving a name that the user types (key, ID, time or URL) to backups."""
 
-from __future__ import annotations
-
 import pytest
 
 from bao_backup.core.catalog.backups import StoredBackup

@@ -1,7 +1,5 @@
 """Building and parsing backup keys, receipt keys and run names, and building a catalog from a listing."""
 
-from __future__ import annotations
-
 import re
 import tracemalloc
 from collections.abc import Iterator

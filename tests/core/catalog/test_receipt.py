@@ -1,7 +1,5 @@
 """Encoding and decoding receipts, and refusing anything that is not this backup's receipt."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Selecting backups: parsing the times and classes that users type, and filtering a catalog."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """The lines that `check --kubernetes` reports for a document."""
 
-from __future__ import annotations
-
 import pytest
 from tests.core.documents.samples import document
 from tests.core.reconcile.backup.world import MIDNIGHT

@@ -1,7 +1,5 @@
 """How `check` evaluates clocks, schedules and store settings, and turns its lines into a result."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """How `check` evaluates the token's capabilities, the seal and the nodes of a cluster."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """What a check reports about a configured token."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

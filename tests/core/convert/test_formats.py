@@ -1,7 +1,5 @@
 """Converting other tools' configurations into documents, without silently omitting a setting."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Valid and invalid OpenBaoRestore documents, for testing the parser and our CRD on an API server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.core.documents.samples import DELETE

@@ -1,7 +1,5 @@
 """Sample documents and helpers for the tests of the document parsers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from copy import deepcopy
 from enum import Enum

@@ -1,7 +1,5 @@
 """Parsing OpenBaoCluster documents: defaults, compatibility with the OpenBao operator, and unknown fields."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

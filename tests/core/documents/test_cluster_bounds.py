@@ -1,7 +1,5 @@
 """Validation of OpenBaoCluster fields: an invalid value is reported with its path and what was expected."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

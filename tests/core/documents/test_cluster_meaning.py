@@ -1,7 +1,5 @@
 """Values derived from an OpenBaoCluster: login, retention, schedule, and other controllers' status fields."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -3,8 +3,6 @@
 The field names are those of the operator's releases 0.6.3 and 0.7.0.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

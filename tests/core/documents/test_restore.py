@@ -1,7 +1,5 @@
 """OpenBaoRestore documents: defaults, validation, and whether a restore has finished."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Parsing a target: aliases, defaults, object lock, endpoints and Secret references."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Target URLs: parsing, formatting, and errors that show no secret from the URL."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

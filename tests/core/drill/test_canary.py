@@ -1,7 +1,5 @@
 """Canaries are written as PATH or PATH=SHA256."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

@@ -1,7 +1,5 @@
 """Which server releases may drill which backups, and when a failed drill counts against the backup."""
 
-from __future__ import annotations
-
 import pytest
 
 from bao_backup.core.drill.server_choice import Release, can_drill, detect_release, is_same_series

@@ -1,7 +1,5 @@
 """The survey counts or names the parts of a backup that a drill does not check."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The error types match their documentation, and every reason is explained."""
 
-from __future__ import annotations
-
 import ast
 import importlib
 import pkgutil

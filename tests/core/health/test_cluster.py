@@ -1,7 +1,5 @@
 """The health findings of a cluster whose status was written by the manager's real decision logic."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """How commands judge a manager on Kubernetes from the Leases and Deployments that their user may read."""
 
-from __future__ import annotations
-
 import pytest
 from tests.core.health.test_manager import lease, seen
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, SECOND, World

@@ -1,7 +1,5 @@
 """Detecting a dead manager from outside, by its Lease or by a stale status."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """`maxVerifyAge` and `maxDrillAge` count only real checks, and a scrub reads enough to meet the first."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 from tests.core.health.test_cluster import codes

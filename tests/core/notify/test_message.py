@@ -1,7 +1,5 @@
 """The text of a notification: its first sentence, its remedy, its escaping and its length."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime

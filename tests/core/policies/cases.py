@@ -3,8 +3,6 @@
 To regenerate the files, run: python -m tests.core.policies.cases
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Sequence
 from difflib import unified_diff

@@ -1,7 +1,5 @@
 """The printed policies grant the permissions that each purpose needs, and no others."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """How a report measures the RPO and the RTO, and counts backups and checks."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

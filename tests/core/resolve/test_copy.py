@@ -1,7 +1,5 @@
 """`spec.backup.copy`: a copy run gets both targets, while a backup Job gets only the first."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

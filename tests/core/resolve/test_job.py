@@ -1,7 +1,5 @@
 """How a document becomes the settings of a backup Job, and which documents cannot run on Kubernetes."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

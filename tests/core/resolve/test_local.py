@@ -1,7 +1,5 @@
 """How a document becomes a run's settings outside Kubernetes, where each Secret is a local folder."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

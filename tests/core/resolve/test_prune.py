@@ -1,7 +1,5 @@
 """`spec.backup.prune`: backups use credentials that cannot delete, and pruning uses separate ones."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.adapters.kubernetes.manifests.expected import OPTIONS, run_of

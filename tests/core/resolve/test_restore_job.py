@@ -1,7 +1,5 @@
 """How the documents of a restore and its cluster become a Job's settings, and which are refused."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

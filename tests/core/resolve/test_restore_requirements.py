@@ -1,7 +1,5 @@
 """A restore needs only parts of its cluster's document, and errors in other parts do not block it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The official chart has no TLS by default. The guide and the error's hint give the same, sufficient edit."""
 
-from __future__ import annotations
-
 import re
 
 import yaml

@@ -1,7 +1,5 @@
 """Health samples of three nodes, written with one letter per node."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from bao_backup.core.restore.settling import HealthSample, SubmittedSnapshot

@@ -1,7 +1,5 @@
 """Which backup a restore selects, given the stored backups and the user's choice."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

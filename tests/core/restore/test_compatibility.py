@@ -1,7 +1,5 @@
 """The checks before a restore: is the backup the expected one, does it fit the server, is it permitted?"""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

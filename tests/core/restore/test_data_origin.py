@@ -1,7 +1,5 @@
 """How evidence shows whether a server holds the backup's data, or still its data from before the restore."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 from tests.core.restore.samples import ACCEPTED, BEFORE, LOST, A, D, sample

@@ -1,7 +1,5 @@
 """The messages about the outcome of a restore."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 from tests.core.restore.samples import ACCEPTED, BEFORE, LOST, WELL, A, B, C, sample

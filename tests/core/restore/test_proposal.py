@@ -1,7 +1,5 @@
 """How a restore's summary describes keys and restarts, for each kind of seal and key change."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

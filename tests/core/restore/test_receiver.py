@@ -1,7 +1,5 @@
 """A snapshot may be sent only over a route that is certain to reach the leader."""
 
-from __future__ import annotations
-
 import pytest
 
 from bao_backup.core.restore.preconditions import always_reaches_leader

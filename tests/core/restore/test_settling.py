@@ -1,7 +1,5 @@
 """How health samples are interpreted after a snapshot was sent, in cases modelled on real servers."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Which standbys need a restart, in which order and by which commands, and how to tell that one is fresh."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 from tests.core.restore.samples import A, B, C, sample

@@ -1,7 +1,5 @@
 """Retention plans: which backups a policy keeps or drops, and the reason for each decision."""
 
-from __future__ import annotations
-
 import re
 import time
 from datetime import UTC, datetime, timedelta

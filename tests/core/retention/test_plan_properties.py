@@ -1,7 +1,5 @@
 """Properties of retention that hold for every policy and every set of backups."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Of two backups taken in the same second, the one that was stored later counts as newer."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

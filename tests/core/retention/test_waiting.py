@@ -1,7 +1,5 @@
 """When a backup run defers its deletions to a later run."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

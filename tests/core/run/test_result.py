@@ -1,7 +1,5 @@
 """A run's result fits into a Kubernetes termination message, and decodes safely."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Run settings as environment variables."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """An executor reads all the settings of its manager, or refuses them with a clear error."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """When the warning about an expiring credential starts, and which credentials cause no warning."""
 
-from __future__ import annotations
-
 import random
 from base64 import b64decode, b64encode
 from datetime import UTC, datetime, timedelta

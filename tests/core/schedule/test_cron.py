@@ -1,7 +1,5 @@
 """Schedule slots: cron expressions, time zones, daylight saving changes, jitter, and catching up."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Properties of slots for any time zone, jitter and downtime, partly checked against brute force."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from functools import cache
 from zoneinfo import ZoneInfo

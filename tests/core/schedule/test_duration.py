@@ -1,7 +1,5 @@
 """Parsing and formatting the durations in documents."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

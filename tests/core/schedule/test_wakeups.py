@@ -1,7 +1,5 @@
 """The queue of times at which each cluster is next checked."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Which differences count as a change of a secret, in cases that need days or luck on a real server."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

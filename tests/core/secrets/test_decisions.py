@@ -1,7 +1,5 @@
 """How a restore decides what to do with one secret, given its state in the backup and on the server."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import msgspec

@@ -1,7 +1,5 @@
 """Secrets of KV engines, from records as servers write them."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import msgspec

@@ -1,7 +1,5 @@
 """The encrypted secret names in a real server's KV version 2 engine."""
 
-from __future__ import annotations
-
 from tests.core.barrier.altered import kv_folder
 from tests.core.barrier.test_genuine import AES, RECORDS, keyring
 

@@ -1,7 +1,5 @@
 """Parsing of configured server addresses and auth mounts."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

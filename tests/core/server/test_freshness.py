@@ -1,7 +1,5 @@
 """Whether a snapshot has the leader's data, and how long to wait after a rate limit."""
 
-from __future__ import annotations
-
 import pytest
 
 from bao_backup.core.server.connection import MAX_RATE_LIMIT_WAIT, rate_limit_delay

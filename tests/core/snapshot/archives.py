@@ -1,7 +1,5 @@
 """Snapshot archives for tests: one from a real server, and builders for valid and invalid ones."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import io

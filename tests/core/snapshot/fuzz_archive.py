@@ -5,8 +5,6 @@ input fails if it raises an exception other than ArchiveError, hangs for 60 s, u
 gives a result that depends on how it was split into pieces.
 """
 
-from __future__ import annotations
-
 import argparse
 import gzip
 import hashlib

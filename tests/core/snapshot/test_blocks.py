@@ -1,7 +1,5 @@
 """Splitting a stream into blocks, each with the SHA-256 of the stream up to the block's end."""
 
-from __future__ import annotations
-
 import hashlib
 
 from hypothesis import given

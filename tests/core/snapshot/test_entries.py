@@ -1,7 +1,5 @@
 """Reading records with their values from a `state.bin` that arrives in pieces of any size."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

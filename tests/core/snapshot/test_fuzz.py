@@ -1,7 +1,5 @@
 """Short runs of the archive reader's fuzzer. For a long run, see `fuzz_archive.py --help`."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import re

@@ -3,8 +3,6 @@
 An inventory holds the names of areas, and no other part of a record's key.
 """
 
-from __future__ import annotations
-
 import hashlib
 import random
 import struct

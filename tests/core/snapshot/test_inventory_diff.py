@@ -1,7 +1,5 @@
 """The differences between two inventories, and which of them count as data loss."""
 
-from __future__ import annotations
-
 import pytest
 
 from bao_backup.core.snapshot.contents import Area, Inventory

@@ -1,7 +1,5 @@
 """The archive reader accepts a real snapshot in pieces of any size, and refuses it truncated or corrupted."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

@@ -1,7 +1,5 @@
 """The reader accepts exactly the gzip streams that zlib accepts, whichever library inflates them."""
 
-from __future__ import annotations
-
 import gzip
 import random
 import zlib

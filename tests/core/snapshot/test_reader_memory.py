@@ -1,7 +1,5 @@
 """The archive reader's memory is bounded for any input."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import struct

@@ -1,7 +1,5 @@
 """An invalid archive is refused with an error that says exactly what is wrong."""
 
-from __future__ import annotations
-
 import gzip
 import re
 

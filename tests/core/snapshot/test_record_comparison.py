@@ -1,7 +1,5 @@
 """Comparing records to decide whether a server holds the backup's data or its data from before a restore."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import pytest

@@ -1,7 +1,5 @@
 """Streaming a snapshot's records: the result does not depend on the pieces, and memory stays bounded."""
 
-from __future__ import annotations
-
 import hashlib
 import random
 import struct

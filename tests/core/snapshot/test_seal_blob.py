@@ -1,7 +1,5 @@
 """Parsing seal blobs into their ciphertext and key ID, which needs no key."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from hypothesis import example, given

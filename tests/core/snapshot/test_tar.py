@@ -1,7 +1,5 @@
 """The tar layer reads archives of any size as Go writes them, and refuses invalid ones with a reason."""
 
-from __future__ import annotations
-
 import gzip
 import re
 import tarfile

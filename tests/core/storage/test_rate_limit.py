@@ -1,7 +1,5 @@
 """The bandwidth limit allows at most its rate plus one burst, and waits no longer than necessary."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

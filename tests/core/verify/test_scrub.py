@@ -1,7 +1,5 @@
 """Which stored backups a scrub selects for verification, within its budget."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

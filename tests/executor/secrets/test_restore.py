@@ -1,7 +1,5 @@
 """`secrets restore` has a single implementation, which both the command line and the API call."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

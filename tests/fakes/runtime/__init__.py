@@ -3,8 +3,6 @@
 They start no process, write no file, and have no clock of their own.
 """
 
-from __future__ import annotations
-
 from tests.fakes.runtime.clusters import MemoryRuntime
 from tests.fakes.runtime.restores import MemoryRestores
 

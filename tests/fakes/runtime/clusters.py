@@ -1,7 +1,5 @@
 """The port `Runtime` in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The port `RestoreRuntime` in memory, on top of the clusters of a `MemoryRuntime`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime

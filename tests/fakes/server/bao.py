@@ -1,7 +1,5 @@
 """The port `Bao` for a cluster in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 

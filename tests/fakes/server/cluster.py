@@ -1,7 +1,5 @@
 """A cluster in memory: nodes, tokens, and a snapshot archive as its state."""
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from collections.abc import Callable, Iterable

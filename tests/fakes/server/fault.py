@@ -1,7 +1,5 @@
 """Faults to inject into calls to the in-memory cluster, described as data."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

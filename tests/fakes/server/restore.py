@@ -1,7 +1,5 @@
 """A restore call to a cluster in memory."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 

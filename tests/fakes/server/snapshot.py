@@ -1,7 +1,5 @@
 """The stream of a snapshot from a cluster in memory."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 

@@ -1,12 +1,10 @@
 """A wrapper that makes chosen calls to any store fail."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Literal, TypeVar
+from typing import Literal
 
 from bao_backup.core.errors.storage import (
     StorageError,
@@ -19,7 +17,6 @@ from bao_backup.ports import Store
 Method = Literal[
     "put", "create", "replace", "get", "head", "list", "delete", "sweep", "describe", "read_tags", "exempt"
 ]
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -153,7 +150,7 @@ class FaultyStore:
                 return fault
         return None
 
-    def _run(self, fault: Fault | None, act: Callable[[], T]) -> T:
+    def _run[T](self, fault: Fault | None, act: Callable[[], T]) -> T:
         if fault is None or fault.after is not None:
             return act()
         if fault.lost_answer:
@@ -161,7 +158,7 @@ class FaultyStore:
         raise fault.error
 
 
-def _cut(items: Iterator[T], after: int, error: BaseException, measure: Callable[[T], int]) -> Iterator[T]:
+def _cut[T](items: Iterator[T], after: int, error: BaseException, measure: Callable[[T], int]) -> Iterator[T]:
     """Yield items until their size reaches `after`, then raise the fault."""
     passed = 0
     try:
@@ -176,7 +173,7 @@ def _cut(items: Iterator[T], after: int, error: BaseException, measure: Callable
         _close(items)
 
 
-def _close(items: Iterator[T]) -> None:
+def _close[T](items: Iterator[T]) -> None:
     ending = getattr(items, "close", None)
     if ending is not None:
         ending()

@@ -1,7 +1,5 @@
 """A bucket in memory behind the Store port."""
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence

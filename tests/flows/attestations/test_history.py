@@ -1,7 +1,5 @@
 """The history of deleted backups: reports stay accurate after a prune, show gaps, and reject forgeries."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """The latest record of `prove` shows which keys decrypt a backup, even in the format of earlier versions."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

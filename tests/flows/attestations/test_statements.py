@@ -1,7 +1,5 @@
 """Attestations of all kinds: other tools can verify them, and forged ones are rejected."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess

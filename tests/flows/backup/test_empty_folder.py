@@ -1,7 +1,5 @@
 """A folder that held backups is now empty: a run does not write to it, and a check fails."""
 
-from __future__ import annotations
-
 import pytest
 from tests.flows.site import EARLIER, KEY, PREFIX, Site
 

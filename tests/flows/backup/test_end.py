@@ -1,7 +1,5 @@
 """A backup run that is stopped by a signal or its deadline: during a wait, an upload, or any other step."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """How a run handles an error: how long it waits, what it reports, and what it leaves in the store."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 from tests.fakes.server import BaoFault, MemoryBao, MemorySnapshot

@@ -1,7 +1,5 @@
 """Injects a fault into each call of a backup run in turn, both before and after the call takes effect."""
 
-from __future__ import annotations
-
 from typing import NamedTuple, cast
 
 import pytest

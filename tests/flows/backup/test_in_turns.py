@@ -1,7 +1,5 @@
 """Programs that change one backup concurrently, with their store calls interleaved in chosen orders."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Backup runs on stores that lack a feature: what the runs report, and that they leave no debris."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

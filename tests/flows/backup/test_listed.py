@@ -1,7 +1,5 @@
 """A run fails if its backup is missing from the store's listing, since no command could find the backup."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Backups under an object lock: the receipt records the lock, and retention keeps them until it expires."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from tests.fakes.store import MemoryStore

@@ -1,7 +1,5 @@
 """A run's result matches the store's content, whatever happened during the run."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """With trusted keys, a user with write access to the bucket can neither forge nor displace a backup."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -1,7 +1,5 @@
 """A store that corrupts an upload: the run detects it, deletes the object, and writes no receipt."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import pytest

@@ -3,8 +3,6 @@
 A partial snapshot never becomes visible in the store.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

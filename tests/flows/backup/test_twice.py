@@ -1,7 +1,5 @@
 """The same run is started twice, in sequence or in parallel. Neither start damages the other's backup."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from hashlib import sha256

@@ -3,8 +3,6 @@
 Its report has one line for each part. A probe is a test object that the check writes and then deletes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import timedelta
 

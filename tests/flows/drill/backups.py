@@ -1,7 +1,5 @@
 """A backup of a real server with its keys, ready for a drill."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode
 

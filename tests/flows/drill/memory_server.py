@@ -1,7 +1,5 @@
 """An in-memory server for drills. Like a real one, it decrypts the loaded snapshot with the given key."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from types import MappingProxyType
@@ -121,7 +119,7 @@ class MemoryDrillServer:
             self._store.create(DATA, data)
         self._state = NodeState.SEALED
 
-    def snapshot(self) -> Generator[bytes, None, None]:
+    def snapshot(self) -> Generator[bytes]:
         self._begin("snapshot", NodeState.ACTIVE)
         if not self._data:  # any data that the initial key can decrypt
             source = stored_backup()

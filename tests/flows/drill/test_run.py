@@ -1,7 +1,5 @@
 """A drill checks what its level claims, blames the backup only with evidence, and closes its servers."""
 
-from __future__ import annotations
-
 import io
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Runs a manager's loop on an in-memory runtime, with a clock that only the test advances."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The manager's loop: one cluster's problem does not affect others, and nothing runs before it is due."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from datetime import datetime, timedelta

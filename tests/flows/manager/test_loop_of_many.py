@@ -1,7 +1,5 @@
 """The manager's loop with many clusters: the initial observation of each, and the periodic ones."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import timedelta
 from functools import partial

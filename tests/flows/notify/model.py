@@ -4,8 +4,6 @@ Servers, stores and receivers are simulated. The ground truth comes from the inj
 status or a finding.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """The notifications that a manager sends in each round, including crashes between any two steps."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 

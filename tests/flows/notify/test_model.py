@@ -3,8 +3,6 @@
 What the receivers were told must catch up with the truth, and an all-clear must never come early.
 """
 
-from __future__ import annotations
-
 import os
 import random
 

@@ -1,7 +1,5 @@
 """The audit report, built from an in-memory store: which backups and checks count, and who signed them."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

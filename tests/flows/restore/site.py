@@ -1,7 +1,5 @@
 """The set-up for restore tests: a cluster with new data, and a bucket with a backup of its old data."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import random

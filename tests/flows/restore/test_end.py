@@ -1,7 +1,5 @@
 """A restore's outcome after the submission, its cancellation in each phase, and a second start of it."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 

@@ -3,8 +3,6 @@
 The tests check the server's data, the number of submissions, and whether a safety backup exists.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import nullcontext

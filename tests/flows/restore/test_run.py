@@ -1,7 +1,5 @@
 """The restore flow: choosing a backup, the checks before the confirmation, and the final report."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A standby counts as fresh only with evidence. If any evidence is missing, it is "not checked"."""
 
-from __future__ import annotations
-
 import pytest
 from tests.core.restore.samples import A, B, C, sample
 

@@ -1,7 +1,5 @@
 """With trusted keys, a restore accepts only a backup that one of them signed."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

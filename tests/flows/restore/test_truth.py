@@ -4,8 +4,6 @@ Each cell compares the reported outcome with the server's real data at the end. 
 restored" must be true, and "unknown" must be reported exactly for the cells that UNKNOWN lists with a reason.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Calls that fail while the server is watched are no evidence of what it did with the snapshot."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Discarding one backup: the last checks before the deletion, and what each failure leaves behind."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """A backup that lost most of a mount is marked, and older backups are kept until the loss is accepted."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from pathlib import Path
 

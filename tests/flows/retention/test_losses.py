@@ -1,7 +1,5 @@
 """Which series of snapshots count as data loss, tested from their storage keys through to the mark."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

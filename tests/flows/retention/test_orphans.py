@@ -1,7 +1,5 @@
 """After its deletions, a prune deletes the attestations whose backups are gone, but keeps recent releases."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

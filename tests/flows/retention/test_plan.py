@@ -1,7 +1,5 @@
 """Retention reads the evidence for a deletion first, since names and times in a bucket prove nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Literal

@@ -1,7 +1,5 @@
 """Retention when receipts, signatures or deletions fail: a backup that may be good is not deleted."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Executing a retention plan: the receipt is deleted before the snapshot, and any step may fail."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator, Mapping, Sequence

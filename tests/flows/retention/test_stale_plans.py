@@ -1,7 +1,5 @@
 """A prune deletes by a plan that may be out of date, in a store whose listings may be out of date, too."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """What `discard` says about whether the retention policy would keep a backup."""
 
-from __future__ import annotations
-
 import pytest
 from tests.fakes.store import FaultyStore
 from tests.flows.backup.test_signatures import LATER, SignedSite

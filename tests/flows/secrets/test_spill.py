@@ -1,7 +1,5 @@
 """Sorting more data than fits in memory: the order, the memory use, and the temporary files."""
 
-from __future__ import annotations
-
 import os
 import random
 import tracemalloc

@@ -1,7 +1,5 @@
 """Copying backups to a second store: complete, verified, and with their pins and attestations."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """Guessing from the stored backups whether a target is meant to be encrypted."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

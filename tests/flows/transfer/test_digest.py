@@ -1,7 +1,5 @@
 """SHA-256 in a background thread: the digest is correct, errors are raised, and the thread always exits."""
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from contextlib import closing

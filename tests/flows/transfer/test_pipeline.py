@@ -1,7 +1,5 @@
 """The transfer pipeline: one thread verifies the chunks, and another uploads them."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

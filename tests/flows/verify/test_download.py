@@ -1,7 +1,5 @@
 """Downloading a backup: the download succeeds only if the data passes verification."""
 
-from __future__ import annotations
-
 import pytest
 from tests.core.snapshot.archives import prove
 from tests.fakes.store import Fault, FaultyStore

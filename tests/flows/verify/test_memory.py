@@ -1,7 +1,5 @@
 """Damaged backups need no more memory than good ones, however large and however many they are."""
 
-from __future__ import annotations
-
 import gc
 import random
 import tracemalloc

@@ -1,7 +1,5 @@
 """The shared snapshot reader: what counts as damage, and when a damage mark is cleared."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Verifying stored backups: good ones, bad ones, and ones without a receipt."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

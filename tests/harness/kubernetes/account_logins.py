@@ -1,7 +1,5 @@
 """Sets up logins to Vault or OpenBao with ServiceAccount tokens from a real API server."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from tests.harness.kubernetes.control_plane import ControlPlane

@@ -4,8 +4,6 @@ The client uses plain HTTP on loopback without credentials, and the proxy adds t
 (exec, port-forward) are not supported.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json
@@ -180,7 +178,7 @@ class ApiProxy(Running):
     async def _handle(self, incoming: web.BaseRequest) -> web.StreamResponse:
         try:
             body = await incoming.content.read()
-        except (ClientError, OSError, asyncio.IncompleteReadError):
+        except ClientError, OSError, asyncio.IncompleteReadError:
             return _dropped(incoming)  # the client disconnected in mid-request
         headers = {name.lower(): value for name, value in incoming.headers.items()}
         request = parse(incoming.method, incoming.raw_path, headers, body)
@@ -233,7 +231,7 @@ class ApiProxy(Running):
                 return _dropped(incoming)
             try:
                 return await self._pass_back(request, upstream, incoming)
-            except (ClientError, CutError):
+            except ClientError, CutError:
                 return _dropped(incoming)  # the server or the test aborted the response
 
     async def _send_upstream(self, request: ApiRequest) -> ClientResponse:

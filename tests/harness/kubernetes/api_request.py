@@ -1,7 +1,5 @@
 """Parses requests to a Kubernetes API server, and lets tests select them."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The faults that `ApiProxy` injects into requests, and the rules for when it injects them."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Mapping

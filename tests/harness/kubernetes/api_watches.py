@@ -1,7 +1,5 @@
 """Relays watches through the proxy line by line, and lets tests end them or drop their events."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -5,8 +5,6 @@ publishes the keys that verify them (OpenID Connect discovery), so OpenBao and M
 kube-proxy and no DNS, so Services have neither a working address nor a name.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -3,8 +3,6 @@
 The flags are documented at https://kubernetes.io/docs/reference/command-line-tools-reference/
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from pathlib import Path

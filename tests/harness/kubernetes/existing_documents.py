@@ -1,7 +1,5 @@
 """Sample documents as users write them for the existing OpenBao operator."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

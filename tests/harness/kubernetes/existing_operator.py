@@ -5,8 +5,6 @@ server prunes all others, including ours. Its other fields are included only if 
 them. The schemas were written independently, from a list of names, types and bounds.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Any
 

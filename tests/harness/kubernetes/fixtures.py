@@ -6,8 +6,6 @@ run. If a test leaves the control plane, the node or OpenBao stopped, it is rest
 uses it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

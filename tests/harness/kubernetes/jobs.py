@@ -1,7 +1,5 @@
 """The result of a Job on a real cluster: whether it succeeded, and its container's message."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.harness.errors import HarnessError

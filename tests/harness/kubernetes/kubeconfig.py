@@ -1,7 +1,5 @@
 """Writes kubeconfig files, which hold the API server's address and the client's credentials."""
 
-from __future__ import annotations
-
 import base64
 import json
 from pathlib import Path

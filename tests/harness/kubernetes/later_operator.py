@@ -5,8 +5,6 @@ schemas were written independently, from a list of names, types and bounds. Apar
 fields of `spec` are those of January 2026, which `existing_operator` defines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from copy import deepcopy

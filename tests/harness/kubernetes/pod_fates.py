@@ -1,7 +1,5 @@
 """The simulated outcomes of a run's pod, and the status that a kubelet would write for each."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime

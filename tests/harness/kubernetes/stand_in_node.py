@@ -4,8 +4,6 @@ It is meant for control planes without a scheduler. Tests choose in advance, for
 (`Fate`) of its pods.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json
@@ -184,7 +182,7 @@ class StandInNode(Running):
                     if event["type"] not in ("ADDED", "MODIFIED"):
                         break
                     await self._see(event["object"])
-            except (ClientError, OSError, TimeoutError):
+            except ClientError, OSError, TimeoutError:
                 pass  # the API server is down: retry until it is back
             await asyncio.sleep(PAUSE)
 

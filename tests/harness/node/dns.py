@@ -4,8 +4,6 @@ The API server's Service resolves to the node, where a test may forward its port
 https://github.com/kubernetes/dns/blob/master/docs/specification.md, and the messages follow RFC 1035.
 """
 
-from __future__ import annotations
-
 import socket
 import socketserver
 import struct

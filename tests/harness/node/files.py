@@ -1,7 +1,5 @@
 """The configuration files of a node's programs."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from pathlib import Path

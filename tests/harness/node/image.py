@@ -4,8 +4,6 @@ An image is a tar file for `ctr images import`, in the format of `docker save`:
 https://github.com/moby/docker-image-spec/blob/v1.3.1/spec.md
 """
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

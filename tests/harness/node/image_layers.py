@@ -1,7 +1,5 @@
 """Builds the layers of a container image as reproducible tar files."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import os

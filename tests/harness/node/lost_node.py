@@ -1,7 +1,5 @@
 """Simulates a lost node: its kubelet sends no heartbeats, as if the machine were gone."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Checks whether this machine can run a Kubernetes node."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reserves a /24 subnet and a bridge for the pods of this test run's node."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import ipaddress

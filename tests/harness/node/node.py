@@ -5,8 +5,6 @@ starts `ClusterDns`. NetworkPolicies have no effect, because the bridge does not
 `kubectl logs` and `kubectl exec` work.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

@@ -4,8 +4,6 @@ containerd's shims outlive a killed test run, so the next run on the same networ
 starts. The node's mounts are in its sandbox, and disappear with the sandbox's last process.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -3,8 +3,6 @@
 Their writes to /etc, /run, /var/lib, /var/log and some kernel settings stay in memory: see `sandbox.sh`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

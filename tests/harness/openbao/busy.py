@@ -1,7 +1,5 @@
 """Snapshots of a busy OpenBao or Vault server before, while and after it holds entries that expire."""
 
-from __future__ import annotations
-
 import json
 from base64 import urlsafe_b64encode
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Tests can kill, start and seal nodes, make the leader step down, write secrets, 
 snapshots.
 """
 
-from __future__ import annotations
-
 import base64
 import os
 import subprocess

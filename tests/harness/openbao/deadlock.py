@@ -4,8 +4,6 @@ New servers need autopilot to become voters, so a restore into them can hang Vau
 (docs/decisions/0011-how-a-restore-ends.md). No other failure is retried.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading
@@ -103,7 +101,7 @@ def watch(servers: Iterable[ServerProcess]) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_call(item: pytest.Item) -> Generator[None, None, None]:
+def pytest_runtest_call(item: pytest.Item) -> Generator[None]:
     """Give a `servers` test a watchdog, whose signal interrupts whatever the test is waiting for."""
     if item.get_closest_marker("servers") is None:
         return (yield)

@@ -3,8 +3,6 @@
 A feature that needs an address gets a loopback port on which nothing listens, and never connects to it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

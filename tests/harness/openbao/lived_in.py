@@ -1,7 +1,5 @@
 """Snapshots of populated OpenBao and Vault clusters, with everything in `features` and new unseal keys."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 from base64 import b64decode, b64encode

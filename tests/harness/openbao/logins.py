@@ -1,7 +1,5 @@
 """Sets up auth methods and tokens on a Vault or OpenBao cluster."""
 
-from __future__ import annotations
-
 import base64
 import json
 import time

@@ -1,7 +1,5 @@
 """One node of a Vault or OpenBao cluster: its configuration, its process and its HTTP API."""
 
-from __future__ import annotations
-
 import json
 import os
 import ssl

@@ -1,7 +1,5 @@
 """Builds the configuration and the keys of automatic seals."""
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The server programs, OpenBao and Vault, and all differences between them that matter to the harness."""
 
-from __future__ import annotations
-
 import functools
 import re
 import subprocess

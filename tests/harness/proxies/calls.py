@@ -1,7 +1,5 @@
 """The kinds of calls that an HTTP proxy distinguishes, and the faults that it can inject into them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from urllib.parse import parse_qs, urlsplit

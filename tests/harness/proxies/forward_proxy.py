@@ -3,8 +3,6 @@
 Whichever host a client requests, the proxy connects to the one server that it was created for.
 """
 
-from __future__ import annotations
-
 import contextlib
 import select
 import socket

@@ -1,7 +1,5 @@
 """Makes the first attempts of each request to a store fail, and then lets a retry succeed."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Container, Mapping

@@ -5,8 +5,6 @@ connection to the server. A fault can therefore occur anywhere in a body, or bet
 its response.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

@@ -1,7 +1,5 @@
 """A real nginx in front of a cluster's nodes, with one address for each load-balancing method."""
 
-from __future__ import annotations
-
 import grp
 import os
 import pwd

@@ -1,7 +1,5 @@
 """Serves one connection of the HTTP proxy: reads each call, forwards it, and injects any fault."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import select

@@ -4,8 +4,6 @@ Sources: Amazon S3 User Guide, "Object Lock considerations"; AWS Identity and Ac
 "Create a signed AWS API request".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """A TCP proxy that slows, stalls, cuts and counts bytes without interpreting them, so TLS works too."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import socket

@@ -1,7 +1,5 @@
 """Fixtures that provide Azurite to all test folders."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

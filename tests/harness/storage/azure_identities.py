@@ -5,8 +5,6 @@ format of Microsoft Entra ID's, so that Azurite accepts them. Sources: Microsoft
 client credentials flow"; "How to use managed identities on a virtual machine to acquire an access token".
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import ssl

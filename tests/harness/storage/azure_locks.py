@@ -9,8 +9,6 @@ A blob cannot be deleted while its policy is active. Overwriting it makes a new 
 Source: Azure Storage documentation, "Version-level WORM policies".
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime
 

@@ -4,8 +4,6 @@ Sources: Azure Storage REST API Reference, "Authorize with Shared Key", "Create 
 Blobs".
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import ssl

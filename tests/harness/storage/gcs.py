@@ -3,8 +3,6 @@
 Source: Cloud Storage documentation, JSON API reference.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

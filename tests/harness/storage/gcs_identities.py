@@ -4,8 +4,6 @@ Each enforces the real service's rules for its callers, and records the requests
 documentation, "Access tokens" of the metadata server; AIP-4117, "External account credentials".
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -5,8 +5,6 @@ version only becomes noncurrent. Source: Cloud Storage documentation, "Object Re
 holds".
 """
 
-from __future__ import annotations
-
 import json
 from datetime import datetime
 from typing import Any

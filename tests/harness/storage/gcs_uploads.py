@@ -5,8 +5,6 @@ requests and responses, the persisted bytes, and the rule that each part except 
 KiB.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

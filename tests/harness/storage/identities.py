@@ -4,8 +4,6 @@ Each enforces the real service's rules for its callers, and records the requests
 Reference; Amazon EC2 User Guide, "Instance metadata"; Amazon EKS User Guide, "Pod Identity".
 """
 
-from __future__ import annotations
-
 import json
 import secrets
 import ssl

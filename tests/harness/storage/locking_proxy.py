@@ -1,7 +1,5 @@
 """What the proxies have in common that add object locks to an emulator."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """A MinIO server: an S3 store with users whose permissions a test chooses."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

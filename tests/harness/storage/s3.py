@@ -3,8 +3,6 @@
 botocore signs the requests, with the hash of the complete body.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Mapping
 from dataclasses import dataclass, field

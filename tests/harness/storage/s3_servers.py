@@ -1,7 +1,5 @@
 """S3 servers other than MinIO, chosen because they are in common use or behave differently."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -4,8 +4,6 @@ None of the S3 servers that the tests use has tiers. Source: Amazon S3 User Guid
 objects".
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from datetime import UTC, datetime

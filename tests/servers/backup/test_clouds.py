@@ -1,7 +1,5 @@
 """End-to-end tests with Azure and Google targets: backup, list, verify, download and prune."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Backups to a folder whose disk is full, missing or read-only."""
 
-from __future__ import annotations
-
 import os
 import resource
 import shutil

@@ -1,7 +1,5 @@
 """Backups and checks report when the credentials for a real server expire."""
 
-from __future__ import annotations
-
 import json
 import time
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """End-to-end logins to the store by a role with web identity, by the machine's identity, and by neither."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ These names do not resolve here, so bao-backup runs with another /etc/hosts in a
 requires root. Each node has its own loopback address, with port 8200.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

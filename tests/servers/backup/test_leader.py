@@ -1,7 +1,5 @@
 """A backup finds the leader, or its successor if the stream is interrupted, and leaves nothing partial."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack

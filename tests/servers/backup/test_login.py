@@ -1,7 +1,5 @@
 """Each login method end to end: a valid login backs up and revokes its token, and a wrong one exits 2."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

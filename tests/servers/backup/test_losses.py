@@ -1,7 +1,5 @@
 """On real servers, the inventory counts KV 2 values and expiring entries where they are actually stored."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from itertools import permutations

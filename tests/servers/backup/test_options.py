@@ -1,7 +1,5 @@
 """Backups to a target with many options at once: encryption, metadata, tags, object lock and more."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

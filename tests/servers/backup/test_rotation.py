@@ -1,7 +1,5 @@
 """Credentials that are rotated while `bao-backup serve` runs are used by the next run."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

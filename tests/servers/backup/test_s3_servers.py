@@ -1,7 +1,5 @@
 """End-to-end tests with self-hosted S3 servers: check, backup, verify, download and prune."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from pathlib import Path

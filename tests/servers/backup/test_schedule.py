@@ -1,7 +1,5 @@
 """Scheduled backups of a real three-node cluster to a bucket and a folder, and their restore."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """A run that is interrupted, killed, or past its deadline leaves no visible object."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Iterator

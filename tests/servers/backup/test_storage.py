@@ -1,7 +1,5 @@
 """Backups to a store that refuses, fails, is slow or disappears: the reason, the cleanup and the recovery."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from typing import Any

@@ -1,7 +1,5 @@
 """A snapshot that is truncated, changed in transit or stalled is never kept."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 from typing import Any

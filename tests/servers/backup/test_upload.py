@@ -1,7 +1,5 @@
 """Multipart uploads to MinIO follow the document's `partSize` and `concurrency`."""
 
-from __future__ import annotations
-
 import re
 import time
 

@@ -1,7 +1,5 @@
 """The fixture for running commands in a clean environment, against a cluster behind a load balancer."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Runs commands in this process against one address, as a user with BAO_ADDR does."""
 
-from __future__ import annotations
-
 import json
 import secrets
 from pathlib import Path

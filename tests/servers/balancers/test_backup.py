@@ -1,7 +1,5 @@
 """A backup through nginx contains the newest write, whichever nodes are behind the load balancer."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

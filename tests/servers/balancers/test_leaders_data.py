@@ -1,7 +1,5 @@
 """Commands that read from a live server get the leader's data, or refuse before they write."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

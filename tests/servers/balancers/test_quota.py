@@ -1,7 +1,5 @@
 """A backup waits out a real server's rate limit quota."""
 
-from __future__ import annotations
-
 import pytest
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 from tests.harness.process import wait_until

@@ -1,7 +1,5 @@
 """A restore through nginx either reaches the leader or is refused."""
 
-from __future__ import annotations
-
 import pytest
 from tests.harness.openbao.node import SEALED
 from tests.harness.openbao.server_program import OPENBAO, VAULT

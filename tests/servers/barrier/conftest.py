@@ -1,7 +1,5 @@
 """Snapshots of real servers with each kind of seal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Fills a cluster with every kind of secret, and records its API's responses."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field

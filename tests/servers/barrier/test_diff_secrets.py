@@ -1,7 +1,5 @@
 """`secrets diff` between two backups of a real server."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`secrets diff` for data other than secrets: it reports every loss, and ignores the traces of normal use."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

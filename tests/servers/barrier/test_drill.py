@@ -1,7 +1,5 @@
 """Drills of real backups on real servers, which have no network access and leave nothing behind."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

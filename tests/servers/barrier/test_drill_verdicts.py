@@ -1,7 +1,5 @@
 """The three verdicts of a drill on real servers, and what each one records in the store."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

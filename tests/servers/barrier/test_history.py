@@ -1,7 +1,5 @@
 """`secrets history` across five backups of a real server, with changes and deletions between them."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """`prove`, `secrets` and `reseal` on a cluster of each product with every feature enabled."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Callable

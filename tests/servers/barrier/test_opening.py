@@ -1,7 +1,5 @@
 """Decrypting the backups of real servers: every record opens, and every secret matches the server's API."""
 
-from __future__ import annotations
-
 import io
 import json
 import tarfile

@@ -1,7 +1,5 @@
 """`secrets get` prints secrets in the same way as the server's own CLI."""
 
-from __future__ import annotations
-
 import json
 from itertools import product
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Resealed copies, restored into new servers, which unseal with the new keys and serve the secrets."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

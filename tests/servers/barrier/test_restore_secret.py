@@ -1,7 +1,5 @@
 """`secrets restore` into an engine that was disabled and enabled again after the backup."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Commands on a real bucket given only its URL and keys, and deletions that a real store refuses."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from datetime import datetime, timedelta

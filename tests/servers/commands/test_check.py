@@ -1,7 +1,5 @@
 """`bao-backup check` as a process, with real servers: a correct configuration, and each mistake."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Runs docs/start/first-backup.md block by block, as a new user would paste it."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """The commands for stored backups on a real store: their exit codes, JSON output and effects."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

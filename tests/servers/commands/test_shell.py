@@ -1,7 +1,5 @@
 """Commands that connect to a server work in a shell that is set up for `bao`."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

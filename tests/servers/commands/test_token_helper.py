@@ -1,7 +1,5 @@
 """bao-backup uses the token that a user's `bao login` stored with a token helper."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -3,8 +3,6 @@
 The bucket holds an older, intact backup, and the newest one, which the command reads through a faulty proxy.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 import re

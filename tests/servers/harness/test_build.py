@@ -1,7 +1,5 @@
 """Tests of how the harness builds servers, with small programs standing in for them."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import subprocess

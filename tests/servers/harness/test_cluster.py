@@ -1,7 +1,5 @@
 """Tests of the harness's Vault and OpenBao clusters."""
 
-from __future__ import annotations
-
 import socket
 import time
 from http.client import HTTPException

@@ -1,7 +1,5 @@
 """Tests of each fault of the harness's HTTP proxy, with real servers behind it."""
 
-from __future__ import annotations
-
 import threading
 import time
 import zlib

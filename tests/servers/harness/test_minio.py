@@ -1,7 +1,5 @@
 """Tests of the harness's MinIO."""
 
-from __future__ import annotations
-
 import pytest
 from tests.harness.client import request
 from tests.harness.storage.minio import Minio

@@ -1,7 +1,5 @@
 """Tests of how the harness starts, waits for and stops processes."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket
@@ -34,7 +32,7 @@ def is_there(pid: int) -> bool:
     """Return whether a process with this pid exists and is not a zombie."""
     try:
         return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0] != "Z"
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return False
 
 

@@ -1,7 +1,5 @@
 """Each OpenBao and Vault version that tests can use runs in the harness's clusters."""
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests of each fault of the harness's TCP proxy."""
 
-from __future__ import annotations
-
 import hashlib
 import socket
 import threading

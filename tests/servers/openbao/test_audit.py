@@ -1,7 +1,5 @@
 """A leader that refuses every request because its audit device cannot write."""
 
-from __future__ import annotations
-
 import socket
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The `nodes` line of `check` on a real cluster."""
 
-from __future__ import annotations
-
 import pytest
 from tests.harness.openbao.cluster import RaftCluster
 from tests.servers.places import FolderPlace

@@ -1,7 +1,5 @@
 """The errors and hints for refusals by real servers: tokens, logins, addresses and storage types."""
 
-from __future__ import annotations
-
 import json
 import re
 import time

@@ -1,7 +1,5 @@
 """`root-token` on a real server either generates a token or cancels its own attempt."""
 
-from __future__ import annotations
-
 import os
 import pty
 import select

@@ -1,7 +1,5 @@
 """Real servers with automatic seals: which key opens a backup, and a key service that is down."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

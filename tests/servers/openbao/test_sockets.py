@@ -1,7 +1,5 @@
 """End-to-end tests with a real server that is reached through a Unix socket."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs the script that `bao-backup policy server` prints in a shell, against a real server."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Logins with a cloud identity, against a real Vault and a mock token service that checks signatures."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

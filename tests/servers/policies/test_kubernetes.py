@@ -1,7 +1,5 @@
 """The printed role commands for ServiceAccount tokens, against a real API server and a real Vault."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The printed policy and role commands are sufficient and minimal, on a real OpenBao."""
 
-from __future__ import annotations
-
 import itertools
 import shlex
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The printed bucket policies are sufficient and minimal, on a real MinIO."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Runs the restore flow against a real cluster, with the backups in an in-memory store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -205,7 +203,7 @@ class RestoreSite:
                 self.cluster.heal()
                 value = self.cluster.read_secret("value") or {}
                 found.append(value["value"])
-            except (HarnessError, KeyError):
+            except HarnessError, KeyError:
                 return False
             return True
 
@@ -242,6 +240,6 @@ def quietly(act: Callable[[], object]) -> bool:
     """Call `act`, and return whether it succeeded. An unavailable server does not fail the test."""
     try:
         act()
-    except (HarnessError, BaoBackupError, OSError):
+    except HarnessError, BaoBackupError, OSError:
         return False
     return True

@@ -1,7 +1,5 @@
 """The command blocks of the disaster recovery pages, and the prompts that their commands show."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.harness.page import Block, blocks_of

@@ -1,7 +1,5 @@
 """A simulated user who pastes the blocks of the disaster pages, and follows the commands' advice."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from pathlib import Path

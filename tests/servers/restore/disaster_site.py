@@ -1,7 +1,5 @@
 """A cluster that was backed up into a bucket and destroyed, and the empty servers that replace it."""
 
-from __future__ import annotations
-
 import shutil
 import time
 from collections.abc import Callable, Iterator

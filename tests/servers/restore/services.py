@@ -1,7 +1,5 @@
 """A terminal in which `systemctl` stops and starts the nodes of a test's cluster."""
 
-from __future__ import annotations
-
 import os
 import re
 import threading

@@ -1,7 +1,5 @@
 """`bao-backup restore` against real servers: normal use, a killed command, and a lost leader."""
 
-from __future__ import annotations
-
 import re
 import shlex
 import signal

@@ -4,8 +4,6 @@ The roll-back page is then pasted against the recovered cluster. `test_standbys`
 quorum, and `cluster/node/test_disaster` the page for Kubernetes.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections import Counter

@@ -1,7 +1,5 @@
 """Backups that a server accepts by force but cannot start with: from another seal or a newer series."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

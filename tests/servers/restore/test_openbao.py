@@ -3,8 +3,6 @@
 These are the facts behind docs/decisions/0011-how-a-restore-ends.md.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from http.client import HTTPException
@@ -77,7 +75,7 @@ class Site:
         while True:
             try:
                 return self.bao.look_up_token(self.bao.find_leader()).valid is not False
-            except (LeaderError, LeaderLostError):
+            except LeaderError, LeaderLostError:
                 assert time.monotonic() < end
                 time.sleep(0.1)
 

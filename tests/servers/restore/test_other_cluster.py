@@ -1,7 +1,5 @@
 """Another cluster's backup is restored into real nodes of each product, and the printed advice heals them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager

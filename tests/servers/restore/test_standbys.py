@@ -1,7 +1,5 @@
 """Three real nodes of each product: rolling back on all of them, and recovering from a single survivor."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -5,8 +5,6 @@ Vault servers, with each kind of login, and with a leader that dies at various t
 snapshot. Servers under load are in test_truth_in_use.py.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """A server with one test's engines, its backup, and `secrets restore` run as a user would run it."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Fixtures that give each test of `secrets restore` its own engines in a shared server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Secrets and policies through `bao_backup.api`."""
 
-from __future__ import annotations
-
 import pytest
 from tests.harness.age import key_pair
 from tests.servers.secrets.accident import SETTINGS, SecretsSite

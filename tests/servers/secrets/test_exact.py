@@ -1,7 +1,5 @@
 """After `secrets restore`, the server's API returns what it returned before the loss."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta

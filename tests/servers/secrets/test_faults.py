@@ -1,7 +1,5 @@
 """`secrets restore` with concurrent writers, lost responses, rate limits and missing permissions."""
 
-from __future__ import annotations
-
 import itertools
 import json
 

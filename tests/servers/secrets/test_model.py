@@ -1,7 +1,5 @@
 """Random histories of secrets before and after a backup: a restore destroys exactly what its plan names."""
 
-from __future__ import annotations
-
 import json
 import random
 import re

@@ -1,7 +1,5 @@
 """Converts the development cluster's state to and from a snapshot archive."""
 
-from __future__ import annotations
-
 import functools
 import heapq
 import random

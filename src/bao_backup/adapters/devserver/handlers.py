@@ -4,8 +4,6 @@
 test compares them.
 """
 
-from __future__ import annotations
-
 import secrets
 import threading
 import time

@@ -1,7 +1,5 @@
 """Requests and responses of the development server, in the format of OpenBao's API."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Iterator
 from dataclasses import dataclass

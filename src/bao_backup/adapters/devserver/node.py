@@ -3,8 +3,6 @@
 `serve_development` runs a single node until it is stopped, and prints how to log in.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

@@ -4,8 +4,6 @@
 the ciphertext, and sixteen of tag. It only obfuscates values, and does not protect them from attackers.
 """
 
-from __future__ import annotations
-
 import hashlib
 import uuid
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The state of the development cluster: nodes, leader, tokens, policies, logins and secrets."""
 
-from __future__ import annotations
-
 import base64
 import secrets
 import threading
@@ -135,7 +133,7 @@ class DevelopmentCluster:
         try:
             barrier = Barrier(base64.b64decode(key, validate=True))
             content = open_records(barrier, self.foreign_records)
-        except (BarrierError, ValueError):
+        except BarrierError, ValueError:
             return False
         self.unseal_key = key
         self.barrier = barrier

@@ -4,8 +4,6 @@
 arguments. Without arguments, it only tests whether the system calls are permitted.
 """
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import os

@@ -4,8 +4,6 @@
 server has failed, and why.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil
@@ -288,6 +286,6 @@ def _exit_status(pid: int) -> int | None:
     try:
         # proc_pid_stat(5). The state follows the name, which is in brackets and may contain any character.
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return int(signal.SIGKILL)  # it was killed along with its supervisor
     return int(fields[49]) if fields[0] == "Z" else None

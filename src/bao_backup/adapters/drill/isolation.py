@@ -3,8 +3,6 @@
 This is separate from the code that isolates the process, so that it can be reviewed on its own.
 """
 
-from __future__ import annotations
-
 import os
 import socket
 import struct

@@ -3,8 +3,6 @@
 They are copies, since the seccomp profile of a drill's pod forbids mounts.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -4,8 +4,6 @@ A command may be a launcher: a script, a shim or a multi-call program. To find t
 `status` command is pointed at a temporary socket: the process that connects is the real program.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import secrets

@@ -5,8 +5,6 @@ restarts the server; the response is a line with its process id and the offset w
 holds the other end of the pipe: when it exits or is killed, the supervisor reads EOF and cleans up.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

@@ -1,7 +1,5 @@
 """AES-GCM from the `cryptography` library."""
 
-from __future__ import annotations
-
 from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.errors.keys import ExtraMissingError
 

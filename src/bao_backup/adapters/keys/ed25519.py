@@ -3,8 +3,6 @@
 A key's id is the beginning of the SHA-256 of its 32 public bytes. Only runs that use a key load the library.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from datetime import datetime
 from hashlib import sha256
@@ -105,7 +103,7 @@ def read_signing_key(file: Path) -> Ed25519SigningKey:
     pem = read_text(file, doing)
     try:
         key = load_pem_private_key(pem.encode(), password=None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):  # their text may quote the key
+    except ValueError, TypeError, UnsupportedAlgorithm:  # their text may quote the key
         raise ConfigurationError(doing, _EXPECTED_PRIVATE) from None
     if not isinstance(key, ed25519.Ed25519PrivateKey):
         raise ConfigurationError(doing, _EXPECTED_PRIVATE)

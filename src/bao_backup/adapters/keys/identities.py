@@ -1,7 +1,5 @@
 """Reads the private keys that decrypt backups: `age-keygen` files, and SSH keys in several formats."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence
@@ -146,7 +144,7 @@ def _parse_ssh_key(pem: bytes, *, is_openssh: bool) -> object:
             key = serialization.load_pem_private_key(pem, password=None)
         except TypeError:  # raised for a missing password
             return locked
-        except (ValueError, UnsupportedAlgorithm):
+        except ValueError, UnsupportedAlgorithm:
             return unusable
         if not isinstance(key, ed25519.Ed25519PrivateKey | rsa.RSAPrivateKey):
             return unusable

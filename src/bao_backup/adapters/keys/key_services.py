@@ -5,8 +5,6 @@ the one that the blob names: otherwise an archive that an attacker sealed with t
 genuine.
 """
 
-from __future__ import annotations
-
 import importlib
 import logging
 import os
@@ -165,7 +163,7 @@ def _google_status(response: Any) -> str:
     """Return the status name in an error response of Google's API, or "" if there is none."""
     try:
         return str(response.json()["error"]["status"])
-    except (AttributeError, LookupError, TypeError, ValueError):
+    except AttributeError, LookupError, TypeError, ValueError:
         return ""
 
 

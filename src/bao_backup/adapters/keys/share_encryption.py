@@ -1,7 +1,5 @@
 """Encrypts new unseal keys to their holders: with `pyrage` for age recipients, with `gpg` for PGP keys."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tempfile

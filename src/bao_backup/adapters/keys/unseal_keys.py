@@ -1,7 +1,5 @@
 """Parses files with unseal keys: `core.barrier.key_files`, plus the YAML parser that the core lacks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bao_backup.core.barrier.key_files import find_shares

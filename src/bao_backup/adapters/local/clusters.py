@@ -1,7 +1,5 @@
 """The `cluster` table of the manager's state database: documents, status and counters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 from typing import Any, NamedTuple

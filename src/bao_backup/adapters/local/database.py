@@ -4,8 +4,6 @@ Every write is a transaction that is durable once it returns. Other processes (`
 same file, but never migrate it. The tables are defined in `migrations.py`.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sqlite3

@@ -1,7 +1,5 @@
 """The embedded manager's documents. Each cluster's last valid document stays in effect."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """The events of each cluster, in the manager's database."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from bao_backup.adapters.local.database import Database

@@ -6,8 +6,6 @@ no database row, because the database was lost while it was running.
 Never decides when a run starts; `core.reconcile` does.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -3,8 +3,6 @@
 One of them, `manager.lock`, ensures that only one manager uses a state directory.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import time

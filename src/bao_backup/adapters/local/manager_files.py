@@ -1,7 +1,5 @@
 """The files in which `serve` publishes its options and its own findings, for `status` and `health`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
@@ -39,7 +37,7 @@ def read_published_options(folder: Path) -> dict[str, str]:
     """Read the published options. Empty for an older manager; remedies then use a placeholder."""
     try:
         options = msgspec.json.decode((folder / OPTIONS_FILE).read_bytes(), type=dict[str, str])
-    except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
+    except OSError, msgspec.MsgspecError, UnicodeDecodeError:
         return {}
     return {name: value for name, value in options.items() if value.isprintable()}
 

@@ -4,8 +4,6 @@ An older manager may still run with its database, so commands never migrate it. 
 memory. Commands that add a request or a lock use the tables as they are, so a migration must keep those.
 """
 
-from __future__ import annotations
-
 _MIGRATION_V1 = """
 CREATE TABLE cluster (
   uid TEXT PRIMARY KEY, namespace TEXT NOT NULL, name TEXT NOT NULL, state TEXT NOT NULL,

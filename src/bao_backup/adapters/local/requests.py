@@ -1,7 +1,5 @@
 """Requests for manual runs, and their results, in the manager's database."""
 
-from __future__ import annotations
-
 import os
 from contextlib import ExitStack
 from datetime import UTC, datetime
@@ -147,5 +145,5 @@ def _is_unclaimed(gate: RunFolder) -> bool:
     """
     try:
         return not gate.is_claimed()
-    except (OSError, ConfigurationError):
+    except OSError, ConfigurationError:
         return False

@@ -5,8 +5,6 @@ the state directory that is released when the process exits. This lets the manag
 stale lock that a killed command left behind.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

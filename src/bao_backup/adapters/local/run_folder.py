@@ -5,8 +5,6 @@ output. So a manager that was killed can find out at its next start which runs s
 others ended.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The `run` table of the manager's database: open runs and the history."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import NamedTuple
 

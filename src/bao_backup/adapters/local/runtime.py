@@ -1,7 +1,5 @@
 """The port `Runtime` on one machine: runs are child processes that outlive a crash of the manager."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

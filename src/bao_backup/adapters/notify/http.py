@@ -1,7 +1,5 @@
 """The built-in receivers: a signed JSON webhook, and the pings of Healthchecks and Uptime Kuma."""
 
-from __future__ import annotations
-
 import hmac
 import re
 import ssl

@@ -1,7 +1,5 @@
 """The ledger of notifications as a file in the state folder."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 With a paging service, each finding opens its own incident, which closes when the finding ends.
 """
 
-from __future__ import annotations
-
 import re
 import socket
 import threading

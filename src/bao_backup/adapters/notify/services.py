@@ -1,7 +1,5 @@
 """Slack, Teams, mail, PagerDuty, ntfy and all other services, through apprise."""
 
-from __future__ import annotations
-
 import logging
 import smtplib
 import ssl

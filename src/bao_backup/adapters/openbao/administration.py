@@ -1,7 +1,5 @@
 """Reads and writes a server's configuration with an administrator's token."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

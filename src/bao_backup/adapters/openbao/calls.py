@@ -1,7 +1,5 @@
 """Small calls to a server: one request, and a response that fits into memory."""
 
-from __future__ import annotations
-
 import contextlib
 import ssl
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The Bao port over HTTP: one cluster, and one login to it."""
 
-from __future__ import annotations
-
 import http.client
 import ssl
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """One HTTP connection to one IP address, with TLS verified against the server's name."""
 
-from __future__ import annotations
-
 import errno
 import http.client
 import os

@@ -3,8 +3,6 @@
 Source: https://openbao.org/api-docs/auth/token/
 """
 
-from __future__ import annotations
-
 import http.client
 import ssl
 from collections.abc import Callable, Mapping
@@ -62,7 +60,7 @@ class TokenLifetime:
                 self._renew_if_role_has_period(connect, token, data)
                 return
             response = call(connect(), "POST", "/v1/auth/token/renew-self", token=token, body={})
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return  # the next run renews it
         if response.status == 200:
             self.lifetimes = Lifetimes(expiries=_expiries_after_renewal(data, response.decode()))
@@ -101,7 +99,7 @@ def _should_probe_for_period(token: Mapping[str, Any]) -> bool:
         last_ttl = end - token.get("last_renewal_time", token["creation_time"])
         # A period grants the whole TTL again, or whole minutes if it was lowered since.
         return bool(last_ttl >= token["creation_ttl"] - 1 or round(last_ttl) % 60 <= 1)
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return False  # it has no role, or never expires
 
 
@@ -122,7 +120,7 @@ def _parse_token_expiry(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
     """Return the expiry in a token's `lookup-self` data, or () if it never expires."""
     try:
         return _build_token_expiry(token, datetime.fromisoformat(token["expire_time"]).astimezone(UTC))
-    except (KeyError, TypeError, ValueError, OverflowError, OSError):
+    except KeyError, TypeError, ValueError, OverflowError, OSError:
         return ()  # null: it never expires
 
 
@@ -153,7 +151,7 @@ def _expiries_after_renewal(token: Mapping[str, Any], renewal: Mapping[str, Any]
             limit = _build_token_expiry(token, datetime.fromtimestamp(token["creation_time"] + max_ttl, UTC))
             # Runs renew this token too, so a renewal does not show that an agent will replace it.
             expiries += tuple(replace(expiry, issued=None, agent=False) for expiry in limit)
-    except (KeyError, TypeError, ValueError, OverflowError, OSError):
+    except KeyError, TypeError, ValueError, OverflowError, OSError:
         return _parse_token_expiry(token)
     return expiries
 

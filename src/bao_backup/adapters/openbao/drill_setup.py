@@ -1,7 +1,5 @@
 """The port `ServerSetup` over HTTP: initialises, unseals, loads and queries a drill's server."""
 
-from __future__ import annotations
-
 import http.client
 from base64 import b64encode
 from collections.abc import Generator, Iterator, Mapping
@@ -94,7 +92,7 @@ class HttpServerSetup:
         with _as_drill_error("load the backup into the drill's server"):
             self._node.force_restore(chunks, size)
 
-    def snapshot(self) -> Generator[bytes, None, None]:
+    def snapshot(self) -> Generator[bytes]:
         with (
             _as_drill_error("read the data of the drill's server"),
             closing(

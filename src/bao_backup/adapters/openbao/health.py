@@ -1,7 +1,5 @@
 """Probes one node for its state (`sys/health`) and its leader (`sys/leader`)."""
 
-from __future__ import annotations
-
 import http.client
 import re
 import ssl
@@ -123,7 +121,7 @@ def _add_leader_details(result: ProbeResult, connection: ServerConnection) -> Pr
     for _ in range(MAX_BALANCER_ATTEMPTS):
         try:
             response = _get(connection, LEADER_PATH)
-        except (OSError, http.client.HTTPException, ServerUntrustedError):
+        except OSError, http.client.HTTPException, ServerUntrustedError:
             return result
         # A load balancer may give this request to another node, even on the same connection.
         if result.state is not NodeState.ACTIVE or not (is_standby(response) or is_wrong_node(response)):

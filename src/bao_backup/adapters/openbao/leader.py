@@ -1,7 +1,5 @@
 """Probes all addresses concurrently, to find the active node and the state of the others."""
 
-from __future__ import annotations
-
 import queue
 import socket
 import ssl
@@ -247,7 +245,7 @@ def _resolve_worker(address: ServerAddress, resolve: Resolve, reports: _Reports)
     endpoint = address.endpoint
     try:
         ips = resolve(endpoint.host, endpoint.port)
-    except (OSError, UnicodeError):  # UnicodeError: not a valid DNS name
+    except OSError, UnicodeError:  # UnicodeError: not a valid DNS name
         reports.put(ProbeResult(address, "the host name does not resolve", permanent=True))
         return
     reports.put(_ResolvedAddresses(address, tuple(ServerAddress(endpoint, ip) for ip in ips)))

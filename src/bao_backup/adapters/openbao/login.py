@@ -1,14 +1,12 @@
 """Builds login requests from the credential files, and reads the token from the response."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import NoReturn, TypeAlias
+from typing import NoReturn
 from urllib.parse import quote
 
 from bao_backup.adapters.openbao.calls import ApiResponse
@@ -34,7 +32,7 @@ _OTHER_IDENTITY = re.compile("invalid subject|error validating claims")
 _PUBLIC_FIELDS = {"role", "name", "iam_http_request_method"}
 
 #: Returns the fields that prove the identity of this machine or pod, for a method of its cloud.
-ProveIdentity: TypeAlias = Callable[[Auth], Mapping[str, str]]
+type ProveIdentity = Callable[[Auth], Mapping[str, str]]
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,5 @@
 """The ports `NewServers` and `NewNode` over HTTP: initialise, unseal, restore and join new servers."""
 
-from __future__ import annotations
-
 import http.client
 import re
 import ssl
@@ -179,7 +177,7 @@ class HttpNewNode:
         try:
             body = msgspec.json.decode(response.body, type=_InitResponse)
             keys = tuple(b64decode(key) for key in body.keys_base64 or ())
-        except (msgspec.DecodeError, ValueError):
+        except msgspec.DecodeError, ValueError:
             raise LeaderLostError(doing, "the response contains no keys and no token") from None
         self.token = body.root_token
         return keys[: seal.threshold]

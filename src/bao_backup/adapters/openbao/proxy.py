@@ -1,7 +1,5 @@
 """Connects to a server through the proxy that the `bao` command would use: HTTP, HTTPS or SOCKS."""
 
-from __future__ import annotations
-
 import http.client
 import select
 import socket

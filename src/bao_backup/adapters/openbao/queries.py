@@ -1,7 +1,5 @@
 """Small requests to one node: the token and its capabilities, the seal, the time, markers and members."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from contextlib import closing
 from datetime import UTC, datetime
@@ -75,7 +73,7 @@ def fetch_server_time(connection: ServerConnection) -> datetime | None:
             return bounded_time(datetime.fromtimestamp(seconds, UTC))
         date = parsedate_to_datetime(response.headers.get("date", ""))
         return bounded_time(assume_utc(date))
-    except (ValueError, OverflowError, OSError):
+    except ValueError, OverflowError, OSError:
         return None
 
 

@@ -4,8 +4,6 @@ This module interprets the texts of the server's errors. They are those of OpenB
 Vault (tests/servers/openbao).
 """
 
-from __future__ import annotations
-
 import http.client
 from dataclasses import dataclass
 from email.message import Message

@@ -6,8 +6,6 @@ after the source has ended without an error. If the connection breaks from then 
 server accepted the snapshot.
 """
 
-from __future__ import annotations
-
 import http.client
 import io
 import selectors
@@ -254,7 +252,7 @@ class _SnapshotUpload:
         while view:
             try:
                 count = self._socket.send(view)
-            except (BlockingIOError, ssl.SSLWantWriteError, ssl.SSLWantReadError):
+            except BlockingIOError, ssl.SSLWantWriteError, ssl.SSLWantReadError:
                 self._wait_until_writable()
                 continue
             self._bytes_sent += count
@@ -284,7 +282,7 @@ class _SnapshotUpload:
             )
         try:
             has_data = bool(self._reader.peek(1))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return  # nothing yet, or the end of the connection, which the next write reports
         if has_data:
             self._raise_if_response_arrives(self._stall_seconds)
@@ -296,7 +294,7 @@ class _SnapshotUpload:
         try:
             self._socket.settimeout(timeout)
             response = self._read_response()
-        except (OSError, ValueError, http.client.HTTPException):
+        except OSError, ValueError, http.client.HTTPException:
             return
         raise _EarlyResponseError(response)
 

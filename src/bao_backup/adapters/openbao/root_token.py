@@ -5,8 +5,6 @@ calls here require none, if the server's configuration allows that. Vault 2 need
 https://openbao.org/api-docs/system/generate-root/
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from collections.abc import Callable
 from contextlib import suppress

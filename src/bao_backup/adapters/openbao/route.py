@@ -1,7 +1,5 @@
 """Detects by repeated requests whether an address is one node or a load balancer. Needs no login."""
 
-from __future__ import annotations
-
 import http.client
 from collections.abc import Callable, Mapping
 from contextlib import closing, suppress

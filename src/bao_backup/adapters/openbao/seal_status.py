@@ -1,7 +1,5 @@
 """Reads the seal's type from a server's `sys/seal-status`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bao_backup.core.snapshot.contents import UNKNOWN_SEAL

@@ -4,8 +4,6 @@ Behind a load balancer, a standby or a removed node may serve a read from its ow
 checked by its Raft index instead (`snapshot/freshness.py`).
 """
 
-from __future__ import annotations
-
 import ssl
 from base64 import b64encode
 from collections.abc import Callable

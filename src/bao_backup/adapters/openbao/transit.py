@@ -1,7 +1,5 @@
 """Decrypts values of a transit seal with its transit engine, with one call for each value."""
 
-from __future__ import annotations
-
 import http.client
 from base64 import b64decode
 from binascii import Error as Base64Error

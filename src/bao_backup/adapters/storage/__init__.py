@@ -4,8 +4,6 @@ The other packages hold the code that providers share. Nothing here creates a bu
 CONTRIBUTING.md explains how to add a provider.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from importlib import import_module
 

@@ -1,7 +1,5 @@
 """The entry points that each storage provider's package exports."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 

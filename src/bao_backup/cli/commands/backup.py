@@ -1,7 +1,5 @@
 """`bao-backup backup`: executes one backup."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

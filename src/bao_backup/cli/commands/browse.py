@@ -1,7 +1,5 @@
 """`bao-backup browse`: runs a shell or a command against a throwaway server with the data of a backup."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys

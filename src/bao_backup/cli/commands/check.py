@@ -3,8 +3,6 @@
 The settings come from a document, a Job's environment, or a target URL.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Iterator

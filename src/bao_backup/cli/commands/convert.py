@@ -1,7 +1,5 @@
 """`bao-backup convert`: turns the configuration of another backup tool into documents."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """`bao-backup crds`: the CRDs of the documents."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

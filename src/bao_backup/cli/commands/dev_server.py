@@ -1,7 +1,5 @@
 """`bao-backup dev-server`: a development server for trying out bao-backup."""
 
-from __future__ import annotations
-
 import errno
 import os
 import signal

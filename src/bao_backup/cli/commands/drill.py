@@ -1,7 +1,5 @@
 """`bao-backup drill`: restores a backup into an isolated server."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """`bao-backup key generate`: creates the key pair for `spec.backup.signing` and `trustedKeys`."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`bao-backup notify test`: sends a test message to each receiver."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

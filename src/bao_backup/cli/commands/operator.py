@@ -1,7 +1,5 @@
 """`bao-backup operator`: the manager on Kubernetes."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

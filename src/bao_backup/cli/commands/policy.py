@@ -1,7 +1,5 @@
 """`bao-backup policy`: prints least-privilege permissions for the store and the server."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

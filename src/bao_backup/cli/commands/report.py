@@ -1,7 +1,5 @@
 """`bao-backup report`: prints the audit report on a cluster's backups."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """`bao-backup root-token`: generates a root token when no login works any more."""
 
-from __future__ import annotations
-
 import os
 
 import click

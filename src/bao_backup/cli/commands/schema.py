@@ -1,7 +1,5 @@
 """`bao-backup schema`: the JSON Schema of documents, for editors."""
 
-from __future__ import annotations
-
 import click
 
 from bao_backup.adapters.kubernetes.crds.json_schema import document_schema

@@ -1,7 +1,5 @@
 """`bao-backup serve`: runs the embedded manager."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from contextlib import closing

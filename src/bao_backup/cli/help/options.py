@@ -1,7 +1,5 @@
 """Describes options in plain language, without click's type names and range notation."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from typing import Any, NamedTuple

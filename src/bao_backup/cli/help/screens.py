@@ -7,8 +7,6 @@ command, and a backslash continues it on the next line. Unindented lines introdu
 Whatever follows the last example is a note.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """Runs a command once for each target of the document, and merges the output."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Mapping
 from contextlib import suppress

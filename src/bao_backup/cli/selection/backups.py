@@ -1,7 +1,5 @@
 """The parameters that name or filter stored backups, and the option that sets the class of a new one."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from datetime import UTC, datetime

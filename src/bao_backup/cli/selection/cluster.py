@@ -1,14 +1,12 @@
 """Selects the cluster of a command: from a configuration, a target, or the environment of a Job."""
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 import os
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 from click.core import ParameterSource
@@ -32,7 +30,6 @@ if TYPE_CHECKING:  # runs that the environment configures do not read documents
     from bao_backup.core.documents.backup import BackupSpec
     from bao_backup.core.documents.cluster import OpenBaoCluster
 
-F = TypeVar("F", bound=Callable[..., Any])
 
 #: The parameters that name a backup.
 _BACKUP_PARAMETERS = ("key", "what", "old", "new", "first", "second")
@@ -55,7 +52,7 @@ secrets_option = click.option(
 )
 
 
-def source_options(command: F) -> F:
+def source_options[F: Callable[..., Any]](command: F) -> F:
     """Add --config, --cluster, --secrets and --verbose."""
     options = (
         click.option(

@@ -1,7 +1,5 @@
 """Opens the target that the URL of --into names."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bao_backup.cli.selection.cluster import ClusterSelection, load_document

@@ -1,7 +1,5 @@
 """Resolves a drill's server binary, keys and canaries, from the options or from the document."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace

@@ -1,17 +1,16 @@
 """The options of encrypted backups. `selection_options` takes their values into its `ClusterSelection`."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import click
 
 from bao_backup.cli.ignored_variables import ENCRYPT_TO_IGNORED_WARNING, VARIABLE_PREFIX
-from bao_backup.cli.selection.cluster import ClusterSelection, F
+from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.core.catalog.plaintext import PlaintextRule
 from bao_backup.core.documents.encryption import parse_recipients
 from bao_backup.core.documents.encryption_requests import ENCRYPT_TO_VARIABLE
@@ -35,7 +34,7 @@ class _RecipientType(click.types.StringParamType):
         return [rv]
 
 
-def encrypt_option(subject: str) -> Callable[[F], F]:
+def encrypt_option[F: Callable[..., Any]](subject: str) -> Callable[[F], F]:
     """Return the --encrypt-to option. `subject` names what is encrypted, for the help.
 
     The command must call `with_environment_recipients` if its target is a URL, and `reject_encrypt_to` if it

@@ -1,7 +1,5 @@
 """The options that were given explicitly, without those left at their defaults."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import click

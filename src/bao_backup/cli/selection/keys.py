@@ -1,7 +1,5 @@
 """The options for the unseal keys of a backup. A key is never an option's value."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from pathlib import Path

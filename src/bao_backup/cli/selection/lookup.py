@@ -3,8 +3,6 @@
 The lookup's hints, such as how to read from another target, are built from the current command line.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -3,28 +3,25 @@
 Loads the Kubernetes libraries only when they are needed.
 """
 
-from __future__ import annotations
-
 import functools
 import importlib
 from collections.abc import Callable
 from pathlib import Path
 from types import ModuleType
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import click
 
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.managers.folders import default_state_directory
 
-_Command = TypeVar("_Command", bound=Callable[..., Any])
 #: Libraries of the extra "operator".
 _OPERATOR_LIBRARIES = {"aiohttp", "kubernetes_asyncio"}
 
 
-def state_option(
+def state_option[Command: Callable[..., Any]](
     help_text: str = "State directory of `serve`.",
-) -> Callable[[_Command], _Command]:
+) -> Callable[[Command], Command]:
     """Add --state. Its default is appended to `help_text`."""
     return click.option(
         "--state",
@@ -35,7 +32,7 @@ def state_option(
     )
 
 
-def page_option(command: _Command) -> _Command:
+def page_option[Command: Callable[..., Any]](command: Command) -> Command:
     """Add --page and --no-page. Without either, the command gets None."""
     return click.option(
         "--page/--no-page",

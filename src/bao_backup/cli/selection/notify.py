@@ -1,7 +1,5 @@
 """The options that specify receivers. The notifiers are imported only when one is used."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Callable

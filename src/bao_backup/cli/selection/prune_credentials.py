@@ -1,7 +1,5 @@
 """Lets commands delete with a target's `prune` Secret, where its backup runs may not delete."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from functools import cache, partial

@@ -1,7 +1,5 @@
 """Builds the settings of a restore from options, and from a document if there is one."""
 
-from __future__ import annotations
-
 import dataclasses
 import os
 from datetime import UTC, datetime, timedelta

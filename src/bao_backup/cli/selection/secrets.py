@@ -1,7 +1,5 @@
 """Selects the engine and the name of a secret."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 import click

@@ -5,8 +5,6 @@ the shell's token is preferred, but only if the shell is configured for that clu
 never be sent to another server, and the document's login never to a server outside the document.
 """
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

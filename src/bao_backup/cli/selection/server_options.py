@@ -6,8 +6,6 @@ The token may also come from a token helper: a program that stores the token of 
 As in the `bao` and `vault` clients, its path is read from a dedicated HCL or JSON file.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import re
@@ -301,7 +299,7 @@ def _read_token_helper_path(file: Path) -> str:
     try:
         # HCL and JSON quote such strings in the same way.
         helper, _ = json.JSONDecoder().raw_decode(match[1])
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         helper = None
     if not isinstance(helper, str):
         raise ConfigurationError(

@@ -3,8 +3,6 @@
 The shell's token must never be sent to another cluster than that of BAO_ADDR.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Sequence
 from pathlib import Path

@@ -1,14 +1,12 @@
 """Selects and opens a snapshot: a file on this machine, or a backup in the store."""
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.adapters.system import SystemClock
@@ -35,8 +33,6 @@ from bao_backup.terminal.output import print_message, print_warnings, quiet_opti
 from bao_backup.terminal.progress import create_reporter
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.wiring import cancel_on_signals, load_identities
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -68,7 +64,7 @@ class SnapshotResolver:
         self._resolved: dict[str, tuple[SelectedBackups, FailoverCopies]] = {}
         self._copies: list[FailoverCopies] = []
 
-    def with_failover(self, work: Callable[[], T]) -> T:
+    def with_failover[T](self, work: Callable[[], T]) -> T:
         """Return the result of `work`. If a backup that it opened fails, retry it with another copy."""
         return read_with_failover(self._copies, work)
 

@@ -1,7 +1,5 @@
 """Recognises a path into a folder target, so that the file is read as that backup, with its receipt."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from contextlib import suppress

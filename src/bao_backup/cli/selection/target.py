@@ -1,7 +1,5 @@
 """Opens the selected target, and finds the cluster in it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Opens the URL of --target, which may also be a cluster's folder as other commands print it."""
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 from typing import TYPE_CHECKING
@@ -58,7 +56,7 @@ def resolve_target_root(source: ClusterSelection, *, writes: bool = False) -> Cl
         return source
     try:
         source, enclosing = call_with_timeout(PROBE_TIMEOUT_SECONDS, lambda: _probe_target(source))
-    except (BaoBackupError, TimeoutError):
+    except BaoBackupError, TimeoutError:
         return source  # the command opens the target again, and reports the error
     if enclosing is None:
         return source

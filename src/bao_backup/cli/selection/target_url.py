@@ -1,7 +1,5 @@
 """Normalises what a user types as a target, such as a folder, into a target URL."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Mapping

@@ -1,11 +1,9 @@
 """`--wait` and `--timeout`: how long a command waits for a leader, and how long it may take."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import timedelta
 from math import inf
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
@@ -17,7 +15,6 @@ from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.flows.leader import LeaderRetryPolicy
 from bao_backup.terminal.confirm import is_terminal
 
-P = TypeVar("P", bound=LeaderRetryPolicy)
 #: How long an interactive run waits for a server that refuses connections. It may be starting, but more often
 #: the port is wrong.
 REFUSED_WAIT_SECONDS = 20.0
@@ -42,7 +39,7 @@ class Seconds(click.FloatRange):
         return super().convert(value, param, ctx)
 
 
-def retry_policy_from_wait(policy_type: type[P], wait: str | None) -> P:
+def retry_policy_from_wait[P: LeaderRetryPolicy](policy_type: type[P], wait: str | None) -> P:
     """Build the retry policy for `--wait`. Without that option, a wrong address fails immediately.
 
     Raises ConfigurationError if `wait` is not a valid duration.

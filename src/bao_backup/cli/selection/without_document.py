@@ -1,7 +1,5 @@
 """Settings of a run without a document: from a target's URL, and a server from options or variables."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 
@@ -49,7 +47,7 @@ def resolve_backup_target(source: ClusterSelection) -> ClusterSelection:
         return source
     try:
         clusters = call_with_timeout(PROBE_TIMEOUT_SECONDS, lambda: _list_clusters(source))
-    except (BaoBackupError, TimeoutError):
+    except BaoBackupError, TimeoutError:
         return source  # the command opens the target again, and reports the error
     if refusal := default_cluster_refusal(DEFAULT_CLUSTER, clusters):
         raise refusal

@@ -6,8 +6,6 @@ Runs may connect to hosts outside the Kubernetes cluster, and to allowed ones. H
 only. An external name may still resolve to an internal address, which only the network can prevent.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Lists the fields of a document that the allowlist does not permit."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ A record makes no claim of its own. It holds the objects byte for byte, with the
 needs no signing key. Only `report` reads it. `docs/reference/formats.md` has the format.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 from hashlib import sha256

@@ -4,8 +4,6 @@ It is the predicate of the attestation `opened`. Versions before attestations wr
 contains no key, no share, no value and no name of a secret.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

@@ -5,8 +5,6 @@ time does not count. `core.attestations.opened` has the predicate of `opened`. `
 documents the fields.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from bao_backup.core.catalog.receipt import Receipt

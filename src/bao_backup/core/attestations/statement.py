@@ -8,12 +8,10 @@ Sources: https://github.com/in-toto/attestation/blob/main/spec/v1/statement.md,
 https://github.com/secure-systems-lab/dsse/blob/master/envelope.md and protocol.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from enum import StrEnum
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 import msgspec
 
@@ -21,8 +19,6 @@ from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.names import folder_of, plain_key, relocate_key
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.values import Value
-
-T = TypeVar("T")
 
 STATEMENT_TYPE = "https://in-toto.io/Statement/v1"
 PAYLOAD_TYPE = "application/vnd.in-toto+json"
@@ -205,7 +201,7 @@ def decode_attestation(
     )
 
 
-def decode_predicate(attestation: Attestation, type_: type[T]) -> T:
+def decode_predicate[T](attestation: Attestation, type_: type[T]) -> T:
     """Decode the predicate as this type. Raises VerificationError."""
     try:
         return decode_json(attestation.predicate, type_)

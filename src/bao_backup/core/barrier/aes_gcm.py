@@ -1,7 +1,5 @@
 """The interface of AES-GCM, which a library implements."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple, Protocol
 

@@ -4,8 +4,6 @@ For a key that is still encrypted or is encoded twice, the hint names the comman
 finds the keys in files.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 Keys stay in their order. A text that looks like a damaged key is reported, and no error shows a key.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from base64 import b64decode

@@ -5,8 +5,6 @@ version 2 on, the storage path is the associated data, so that values cannot be 
 (`vault/barrier/aes_gcm.go` of OpenBao, `vault/barrier_aes_gcm.go` of Vault).
 """
 
-from __future__ import annotations
-
 from base64 import b64decode
 from binascii import Error as Base64Error
 from collections.abc import Sequence
@@ -105,7 +103,7 @@ def parse_root_key(unsealed: bytes) -> bytes | None:
     """Parse the root key from the decrypted seal blob, a JSON list of one base64 string. None if invalid."""
     try:
         (encoded,) = msgspec.json.decode(unsealed, type=list[str])
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return _decode_key(encoded)
 
@@ -124,7 +122,7 @@ def open_keyring(value: bytes, root_key: bytes, aes: AesGcm, prefix: bytes = b""
         return None
     try:
         stored = msgspec.json.decode(plaintext, type=_Keyring)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     keys = {key.term: _decode_key(key.value) for key in stored.keys if 0 <= key.term < 1 << 32}
     valid_keys = {term: key for term, key in keys.items() if key is not None}
@@ -136,6 +134,6 @@ def open_keyring(value: bytes, root_key: bytes, aes: AesGcm, prefix: bytes = b""
 def _decode_key(text: str) -> bytes | None:
     try:
         key = b64decode(text, validate=True)
-    except (Base64Error, ValueError):
+    except Base64Error, ValueError:
         return None
     return key if len(key) == KEY_SIZE else None

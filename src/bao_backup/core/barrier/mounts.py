@@ -4,8 +4,6 @@ OpenBao stores a record for each mount, Vault one table for all (`vault/mount.go
 has the same structure.
 """
 
-from __future__ import annotations
-
 import zlib
 from typing import Any
 
@@ -174,7 +172,7 @@ class MountCollector:
                 return len(table) - len(supported)
             else:
                 entries.append((prefix, msgspec.json.decode(plaintext, type=_Entry)))
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             return 1
         return 0
 

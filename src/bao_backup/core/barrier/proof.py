@@ -1,7 +1,5 @@
 """Decrypts every record of a snapshot, and counts those that cannot be decrypted."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Only a barrier-encrypted record can be found damaged. No list of plain records s
 unknown form counts as not checked.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_CONFIG_KEY

@@ -5,8 +5,6 @@ barrier, which only a Shamir seal stores. Recovery keys and the copies of former
 tests/servers/barrier restores such snapshots.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 Also parses and validates the addresses of key services, such as the URL of a transit key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cache
 from urllib.parse import urlsplit

@@ -4,8 +4,6 @@ The root namespace has one barrier. A sealable namespace of OpenBao has its own 
 Other namespaces use that of their parent.
 """
 
-from __future__ import annotations
-
 import re
 
 from bao_backup.core.barrier.aes_gcm import AesGcm

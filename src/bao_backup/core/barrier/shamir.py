@@ -7,8 +7,6 @@ polynomials were evaluated. The secret is their value at 0. The field is that of
 combination that opens a seal, and then checks each of the other keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import cache
 from itertools import combinations, islice

@@ -1,7 +1,5 @@
 """A backup in the catalog, its trigger, and the levels of verification."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 

@@ -5,8 +5,6 @@ of names and times alone. It reads the receipts of the backups that stay, and co
 doubt.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from bao_backup.core.catalog.backups import StoredBackup

@@ -1,7 +1,5 @@
 """Finds the clusters that a backup's cluster may have replaced, and that held more data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """The newest good backup in a target, as a run reports it and a manager remembers it."""
 
-from __future__ import annotations
-
 from bao_backup.core.values import Moment, Value
 
 

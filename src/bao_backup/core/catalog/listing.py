@@ -1,7 +1,5 @@
 """Builds the catalog from the objects of one LIST: backups with their states, attestations and clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 

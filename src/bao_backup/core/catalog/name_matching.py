@@ -4,8 +4,6 @@ A name is anything the program prints for a backup: its ID or file name (or a pr
 URL, its time, or the name of its receipt.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 

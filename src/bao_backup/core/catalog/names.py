@@ -7,8 +7,6 @@ If a backup is moved to another path prefix, as with `rclone copy`, its receipt 
 the original folder. `relocate_key` maps such keys to the new one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Container, Iterable
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 A document says whether its target encrypts. A URL does not, so a forgotten option would go unnoticed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from itertools import islice

@@ -4,8 +4,6 @@ Format (version 1): one JSON object with the fields of `Receipt`. Readers accept
 unknown versions.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import NamedTuple
 
@@ -233,7 +231,7 @@ def parse_lock_expiry(body: bytes) -> datetime | None:
     """Return the lock's expiry from an encoded receipt. None without a lock, or if it cannot be decoded."""
     try:
         return decode_json(body, _ReceiptLock).locked_until
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         return None
 
 

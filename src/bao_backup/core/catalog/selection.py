@@ -1,7 +1,5 @@
 """Selects backups from a catalog by time, class, state and count, and parses the times that users give."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, time, timedelta
@@ -46,7 +44,7 @@ def parse_instant(text: str) -> datetime | None:
     text = key_time_to_rfc3339(text.upper().replace(" UTC", "Z"))
     try:
         return datetime.fromisoformat(text).astimezone(UTC) if _RFC3339_PATTERN.fullmatch(text) else None
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 
@@ -68,7 +66,7 @@ def parse_moment(text: str, now: datetime, *, end_of_day: bool = False) -> datet
         ago = parse_duration(duration_text)
         if ago >= timedelta():
             return now - ago
-    except (ValueError, OverflowError, ConfigurationError):
+    except ValueError, OverflowError, ConfigurationError:
         pass
     raise ConfigurationError(f"read the time {text[:_MAX_QUOTED_CHARS]!r}", EXPECTED_TIME, hint=_TIME_HINT)
 
@@ -82,7 +80,7 @@ def parse_future_time(text: str, now: datetime) -> datetime:
     doing = f"read the time {text[:_MAX_QUOTED_CHARS]!r}"
     try:
         end = now + parse_duration(text)
-    except (ConfigurationError, OverflowError):
+    except ConfigurationError, OverflowError:
         try:
             end = parse_moment(text, now, end_of_day=True).replace(microsecond=0)
         except ConfigurationError:

@@ -5,8 +5,6 @@ remedy. Others are objects without a backup's name, which may be another tool's 
 backups.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum, auto

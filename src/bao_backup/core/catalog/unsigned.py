@@ -1,7 +1,5 @@
 """Tells from a listing which backups have no signature, and where that is to be expected."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 

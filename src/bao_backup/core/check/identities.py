@@ -1,7 +1,5 @@
 """Check lines for age identities: what each one decrypts, and which recipients none of them matches."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bao_backup.core.check.report import CheckLine, failed_line, passed_line, skipped_line, warning_line

@@ -1,7 +1,5 @@
 """The lines of `check --kubernetes`: CRDs, admission policies, operators, managers and documents."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from bao_backup.core.admission.allowlist import Allowlist

@@ -3,8 +3,6 @@
 A failed line does not stop the later ones, unless they depend on it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Turns a server's responses into check lines: login, capabilities, seal and nodes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Compares a store's settings with what backups need. Each setting becomes a check line."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta

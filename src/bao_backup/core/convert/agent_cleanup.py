@@ -4,8 +4,6 @@ The agent keeps the newest `retain` objects that match its `namePrefix`, and del
 storages `s3` and `local`, it does not look into folders, so it never finds a backup.
 """
 
-from __future__ import annotations
-
 from bao_backup.core.convert.conversion import TARGET_FIELD, Conversion, separate_target_advice
 from bao_backup.core.convert.settings import Settings
 

@@ -1,7 +1,5 @@
 """The result of a conversion, and the parts of documents that all formats share."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

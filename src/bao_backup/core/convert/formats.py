@@ -1,7 +1,5 @@
 """Recognises the format of a configuration, and converts it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 Source: the agent's README, and the fields that its version 0.3 reads.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from bao_backup.core.convert.conversion import (

@@ -3,8 +3,6 @@
 Source: the values and templates of the chart 0.29, and the script of openbao-snapshot-agent.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

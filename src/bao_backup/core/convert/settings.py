@@ -1,7 +1,5 @@
 """Reads another tool's configuration, tracking which settings were read and which are invalid."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 

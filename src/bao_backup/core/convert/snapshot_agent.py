@@ -4,8 +4,6 @@ In the chart's values, `config` holds the agent's file. Sources: the agent's REA
 options, version 0.11; the chart's values and templates of June 2025.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

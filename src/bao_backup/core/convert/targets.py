@@ -1,7 +1,5 @@
 """Builds `spec.backup.target` from the settings of a storage. Each tool has its own names for them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import timedelta
 from typing import Any, NamedTuple

@@ -3,8 +3,6 @@
 Source: HashiCorp's API documentation, "/sys/storage/raft/snapshot-auto", Vault 1.21.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The API groups of documents. The OpenBao operator uses the first until 0.6, and the second from 0.7."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 GROUPS = ("openbao.org", "kubebao.org")

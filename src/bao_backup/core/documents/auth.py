@@ -1,7 +1,5 @@
 """`spec.backup.auth`: how a run logs in to OpenBao or Vault. It holds no secret."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Annotated, ClassVar
 

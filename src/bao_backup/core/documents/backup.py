@@ -4,8 +4,6 @@ Names, defaults and bounds of `schedule`, `target`, `jwtAuthRole`, `tokenSecretR
 (`maxCount`, `maxAge`) and `image` are the existing operator's; the others are optional additions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import timedelta
 from functools import reduce

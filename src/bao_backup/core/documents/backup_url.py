@@ -4,8 +4,6 @@ Other references to a backup, such as its ID, match its copy in any target. A us
 distrust the others, or may want to delete only that one.
 """
 
-from __future__ import annotations
-
 from posixpath import normpath
 from urllib.parse import parse_qsl, unquote
 

@@ -6,8 +6,6 @@ read if they matter here. The structs are frozen, and never written back.
 The parser also warns about settings that are valid, but probably mistakes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """`spec.connection`: the servers of a cluster without an operator, and the CA to trust."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Annotated, ClassVar
 

@@ -4,8 +4,6 @@ Input is one key, a list on one line, or the text of a recipients file. An SSH k
 comment, so every comment is searched for further keys. No error quotes the input: it may be a private key.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from functools import lru_cache

@@ -3,8 +3,6 @@
 Only backups and `check` are refused. The document stays valid, so that everything else works with it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 

@@ -4,8 +4,6 @@ Most belong to the OpenBao operator, whose CRD also preserves unknown fields of 
 settings without effect get a warning of their own. Those that are an `EncryptionRequest` stop plain backups.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """Checks that a `jobTemplate` does not break the Job that it is merged into."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 

@@ -3,8 +3,6 @@
 `core.reconcile.backup.maintenance` decides when it starts.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 from enum import StrEnum
 from typing import Annotated, Any, ClassVar

@@ -8,8 +8,6 @@ Each limit is that of the strictest store with the option, so that documents are
   (Azure Storage, "Setting and retrieving properties and metadata").
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Annotated, ClassVar
 

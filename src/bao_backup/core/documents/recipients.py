@@ -4,8 +4,6 @@ Every target passes through here before anything is written: a document's target
 target given by URL when it is opened. `flows/transfer/writer.py` applies the result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from posixpath import normpath
 

@@ -5,8 +5,6 @@ operator's, including those of later versions that apply here. `source.latest`, 
 `safetyBackup`, `auth`, `activeDeadlineSeconds` and `jobTemplate` are our additions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from enum import StrEnum

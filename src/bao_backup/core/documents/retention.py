@@ -1,7 +1,5 @@
 """`retention`: how long a target keeps its backups."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any
 
 from msgspec import Meta
@@ -82,7 +80,11 @@ class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
         pre_upgrade = (
             ClassPolicy(**self.pre_upgrade.policy_fields(), time_zone=time_zone) if self.pre_upgrade else None
         )
-        fields = self.policy_fields() | {"time_zone": time_zone, "count_adopted": self.count_adopted}
         return RetentionPolicy(
-            pre_upgrade=pre_upgrade, evidence_days=self.evidence_days, keep_before=self.keep_before, **fields
+            **self.policy_fields(),
+            time_zone=time_zone,
+            count_adopted=self.count_adopted,
+            pre_upgrade=pre_upgrade,
+            evidence_days=self.evidence_days,
+            keep_before=self.keep_before,
         )

@@ -1,7 +1,5 @@
 """`spec.backup.secondaryTargets`: additional targets, each with its own retention."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from operator import attrgetter
 from typing import Annotated, ClassVar

@@ -1,7 +1,5 @@
 """`spec.backup.signing` and `spec.backup.trustedKeys`: the keys that sign and verify backups."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Annotated, ClassVar
 

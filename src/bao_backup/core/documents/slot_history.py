@@ -5,8 +5,6 @@ contains it. Entries are separated by spaces, oldest first. Each is `SLOT:STATE:
 the slot in Unix seconds.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum

@@ -3,8 +3,6 @@
 Field names are the OpenBao operator's where it has them; ours are optional additions.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from msgspec import Meta, field

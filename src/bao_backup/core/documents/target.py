@@ -4,8 +4,6 @@ Names, defaults and bounds are the existing operator's; `path`, most of `s3`, an
 provider `file` are additions. Keys and passwords are in the Secret that is named, never here.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta

@@ -9,8 +9,6 @@ come from the environment or from files, never from the URL. A URL with credenti
 does not quote them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit

@@ -1,7 +1,5 @@
 """Builds the environment and the shell options for the program that `browse` starts."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Canaries: secrets that a restored server must have."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from hashlib import sha256

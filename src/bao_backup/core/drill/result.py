@@ -1,7 +1,5 @@
 """The result of a restore drill."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from bao_backup.core.values import Value

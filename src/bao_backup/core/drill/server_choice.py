@@ -1,7 +1,5 @@
 """Decides which server program may drill a backup, and whether its failure is evidence against the backup."""
 
-from __future__ import annotations
-
 from bao_backup.core.restore.compatibility import backup_product
 from bao_backup.core.snapshot.contents import Inventory
 from bao_backup.core.snapshot.inventory import version_sort_key

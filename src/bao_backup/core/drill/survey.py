@@ -1,7 +1,5 @@
 """Surveys a backup for a drill: the mounts to query, and the features that an isolated server cannot run."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """The root of all errors, and the errors that may end any run."""
 
-from __future__ import annotations
-
 from typing import ClassVar, Self
 
 from bao_backup.core.errors.redaction import hide_secrets

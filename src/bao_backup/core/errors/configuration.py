@@ -1,7 +1,5 @@
 """Errors of the configuration, a document or the command line."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import msgspec

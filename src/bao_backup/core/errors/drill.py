@@ -1,7 +1,5 @@
 """Errors of a restore drill. A drill never touches the backup's source cluster."""
 
-from __future__ import annotations
-
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.verification import (
     ArchiveError,

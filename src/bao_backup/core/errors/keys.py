@@ -1,7 +1,5 @@
 """Errors when a backup is opened with its keys. No error here holds a key, a share or a value."""
 
-from __future__ import annotations
-
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.verification import VerificationError
 

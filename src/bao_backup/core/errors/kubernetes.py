@@ -3,8 +3,6 @@
 The whole error hierarchy is shown in `__init__.py`.
 """
 
-from __future__ import annotations
-
 from bao_backup.core.errors.configuration import ConfigurationError
 
 

@@ -5,8 +5,6 @@ command line announces the secrets among its words once, and each new error hide
 works with the real value, which may be a name after all.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

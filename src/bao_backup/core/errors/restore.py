@@ -4,8 +4,6 @@ After each of them but RestoreSealedError, NodesNotJoinedError, SealKeyRetiredEr
 the server does not have the backup's data.
 """
 
-from __future__ import annotations
-
 from bao_backup.core.errors.base import BaoBackupError, PartialSuccessError
 from bao_backup.core.errors.server import SHARED_CERTIFICATE_HINT, SnapshotError
 from bao_backup.core.errors.verification import VerificationError

@@ -3,8 +3,6 @@
 An error does not know whether options or a document configured the run, so many hints name both.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

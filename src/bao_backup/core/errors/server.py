@@ -1,7 +1,5 @@
 """Errors from OpenBao and Vault while logging in, finding the leader or taking a snapshot."""
 
-from __future__ import annotations
-
 from bao_backup.core.errors.base import BaoBackupError
 
 #: How to apply a setting that the leader needs. Restarting only the leader would elect a node without it.

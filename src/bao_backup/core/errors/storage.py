@@ -4,8 +4,6 @@ Catching a base class (StorageLoginError) also catches its subclasses (StorageEx
 always that of the subclass.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """Errors for a backup that fails verification."""
 
-from __future__ import annotations
-
 from bao_backup.core.errors.base import BaoBackupError
 
 

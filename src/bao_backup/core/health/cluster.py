@@ -4,8 +4,6 @@ They cover the document, the backups (their age, their failures and what their r
 expiry, and maintenance (scrubs, drills, copies and prunes that failed or are overdue). Start with `assess`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple

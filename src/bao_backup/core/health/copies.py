@@ -4,8 +4,6 @@ A listing does not show whether a manager or cron creates the copies, or whether
 is overdue only once both would have finished it, or once the target shows that a run has skipped it.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta

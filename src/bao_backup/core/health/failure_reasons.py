@@ -1,7 +1,5 @@
 """The failure reason behind each finding of a cluster, for metrics."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

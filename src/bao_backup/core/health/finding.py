@@ -1,7 +1,5 @@
 """A finding, and the table of all codes. docs/reference/findings.md lists them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 Without it, a new host could not tell a new installation from one whose backups stopped days ago.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 

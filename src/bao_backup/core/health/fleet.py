@@ -7,8 +7,6 @@ deletion looks like an accidental one, so both raise a finding, which expires by
 file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ On Kubernetes, `assess_installation` decides whether a manager is running and ha
 Leases, Deployments and statuses that the user may read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple

@@ -4,8 +4,6 @@ Work without an objective gets a deadline from its schedule. `evaluate_report` c
 the evidence in the store. No other module evaluates an objective.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime, timedelta

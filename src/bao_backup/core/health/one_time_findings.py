@@ -3,8 +3,6 @@
 A manager cannot detect when they are resolved, so receivers are notified once, and health is not affected.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Maps the reason of a failure to a readable cause and a remedy."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -3,8 +3,6 @@
 That needs evidence: an invalid document or a lost status also makes findings disappear.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from enum import Enum, auto
 

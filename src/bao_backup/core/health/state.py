@@ -4,8 +4,6 @@ The summaries are a one-word state, a metric value for the last backup, the stat
 `Ready` condition that kubectl, Flux and Argo CD read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from enum import IntEnum

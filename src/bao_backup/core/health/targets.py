@@ -3,8 +3,6 @@
 Start with `assess_targets`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple, NoReturn

@@ -7,8 +7,6 @@ This module also throttles messages, so that a flood of one kind of finding is b
 outages. Findings that reach no receiver are reported through the dead man's ping.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta

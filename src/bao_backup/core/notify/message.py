@@ -5,8 +5,6 @@ is escaped so that it triggers no mention or markup. No character is replaced by
 displayed text can be copied.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Parses the configured receivers, recognises pings, and selects the receivers for a cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The findings of one run without a manager, as from cron."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 

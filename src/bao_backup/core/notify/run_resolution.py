@@ -1,7 +1,5 @@
 """Decides which earlier findings a run from cron resolves. A skipped or failed target resolves none."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """The daily or weekly summary, a sign of life: when it is due, and what it reports for each cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 

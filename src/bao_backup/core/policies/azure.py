@@ -5,8 +5,6 @@ API, "Azure custom roles", "Example Azure role assignment conditions for Blob St
 identity federation".
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A policy bundle: files and commands, in the order in which the user pastes them into a shell."""
 
-from __future__ import annotations
-
 import shlex
 import textwrap
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The policy bundle for a target that is a folder."""
 
-from __future__ import annotations
-
 import re
 
 from bao_backup.core import shell

@@ -1,7 +1,5 @@
 """Builds the policy request from a document, or from the settings of a run."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import cluster_prefix

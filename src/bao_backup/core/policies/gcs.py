@@ -5,8 +5,6 @@ condition on an object's name never matches a listing, which is a bucket operati
 documentation, "Authenticate to Google Cloud APIs from GKE workloads".
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any, NamedTuple
 

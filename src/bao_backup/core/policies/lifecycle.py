@@ -4,8 +4,6 @@ Rules match only on age and prefix. The names of ordinary backups start with the
 classes with the class, so prefixes can separate them.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 

@@ -5,8 +5,6 @@ auth method. Tests on a real server run these commands, and remove each capabili
 needed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from bao_backup.core.policies.bundle import (

@@ -1,7 +1,5 @@
 """The roles that grant the policy to a run, for each login method."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable

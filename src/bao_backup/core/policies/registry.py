@@ -1,7 +1,5 @@
 """The subjects of `bao-backup policy`, with the function that builds the bundle of each."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from bao_backup.core.policies.bundle import PolicyBundle

@@ -3,8 +3,6 @@
 People also paste scripts into their own shell, so only a subshell may set options and variables, or exit.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Mapping, Sequence
 

@@ -1,12 +1,10 @@
 """The input for a policy bundle: the cluster, the purpose, and the store operations that it needs."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from enum import Enum, StrEnum, auto
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import msgspec
 
@@ -56,7 +54,7 @@ class Operation(Enum):
 
 
 #: Permission of a provider -> the operations that need it, in the order of printing.
-Permissions: TypeAlias = Mapping[str, AbstractSet[Operation]]
+type Permissions = Mapping[str, AbstractSet[Operation]]
 
 
 class Operations(NamedTuple):

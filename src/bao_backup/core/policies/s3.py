@@ -4,8 +4,6 @@ Sources: IAM User Guide, "Create a role for OpenID Connect federation"; Amazon E
 Identity"; Amazon S3 User Guide, "Lifecycle configuration elements"; MinIO documentation, "mc admin policy".
 """
 
-from __future__ import annotations
-
 import math
 from typing import Any
 from xml.sax.saxutils import escape

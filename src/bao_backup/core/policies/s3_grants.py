@@ -1,7 +1,5 @@
 """The commands that give an S3 policy to a user or role on AWS or MinIO."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

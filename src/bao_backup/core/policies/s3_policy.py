@@ -5,8 +5,6 @@ Amazon S3 User Guide, "Multipart upload API and permissions"; AWS KMS Developer 
 Tests on MinIO remove each action in turn, to show that it is needed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from typing import Any

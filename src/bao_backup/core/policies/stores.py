@@ -3,8 +3,6 @@
 Each provider has a module of the same name in this package, which defines `POLICIES`.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """Formats a report as rows of text, for both the terminal table and the HTML page."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, timedelta
 

@@ -1,7 +1,5 @@
 """The data of the audit report: which backups were taken and checked, and the measured RPO and RTO."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Sequence
 from datetime import datetime
 from itertools import groupby, pairwise

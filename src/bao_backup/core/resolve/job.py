@@ -1,7 +1,5 @@
 """Builds the settings of a run on Kubernetes from a document, and finds fields that do not work there."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from itertools import combinations

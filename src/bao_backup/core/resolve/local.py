@@ -1,7 +1,5 @@
 """Turns a document into the settings of a run on this machine, where Secrets are folders."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 

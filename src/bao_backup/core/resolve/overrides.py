@@ -3,8 +3,6 @@
 `tests/cli/test_overrides.py` requires a declared behaviour for every option that can accompany --config.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any

@@ -5,8 +5,6 @@ Secrets have the same paths as in backup Jobs. If the safety backup's target use
 a folder of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 

@@ -3,8 +3,6 @@
 The settings reuse the document's structs, with file paths in place of Secret references.
 """
 
-from __future__ import annotations
-
 import re
 
 from msgspec.structs import asdict, replace

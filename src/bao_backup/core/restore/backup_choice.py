@@ -4,8 +4,6 @@ Without an explicit key, only good backups in the cluster's own folder are eligi
 not, because their data was replaced on purpose, nor are `break-glass` backups, which need other keys.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Checks that a backup is the expected one, and that it fits the server."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

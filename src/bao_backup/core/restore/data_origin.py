@@ -9,8 +9,6 @@ neighbour: another backup of the same cluster, which shares most of its records.
 the two cases. See docs/decisions/0017-evidence-of-a-restore.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """The outcome of a dry run: what the restore would do."""
 
-from __future__ import annotations
-
 from bao_backup.core.errors.restore import RestoreRefusedError
 from bao_backup.core.restore.initialization import InitProposal
 from bao_backup.core.restore.outcome import explain_rejection

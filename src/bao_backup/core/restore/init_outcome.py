@@ -1,7 +1,5 @@
 """Messages for the outcome of a restore into new servers: their state, and the next steps."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum, auto
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Checks and plans a restore into new servers, before any of them is changed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

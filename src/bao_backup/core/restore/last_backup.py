@@ -1,7 +1,5 @@
 """Finds the last backup of a restored backup's cluster, which alone may have the newest data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bao_backup.core.catalog.receipt import Receipt

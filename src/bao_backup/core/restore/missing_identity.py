@@ -1,7 +1,5 @@
 """Predicts, without reading the target, whether a restore's Job will lack an identity."""
 
-from __future__ import annotations
-
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES, is_encrypted
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.restore import RestoreSpec

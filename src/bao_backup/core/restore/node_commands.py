@@ -3,8 +3,6 @@
 Each command is one line for a POSIX shell, and waits until the next one can work.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Messages for the outcome of a restore: errors, warnings and next steps."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bao_backup.core.errors.restore import (

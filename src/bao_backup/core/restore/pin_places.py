@@ -1,7 +1,5 @@
 """Finds the folders in which a restore looks for the backups to pin."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from bao_backup.core.catalog.names import folder_of

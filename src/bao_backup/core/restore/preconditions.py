@@ -4,8 +4,6 @@ Routing matters because the snapshot must reach the leader: an OpenBao standby a
 apply it, and seals itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The proposal that the user confirms before a restore, and the result of a completed restore."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from bao_backup.core.catalog.receipt import Receipt

@@ -4,8 +4,6 @@ A document that is recreated, as from Git, has a new uid and no status. Only the
 (docs/decisions/0014-restores-on-kubernetes.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 from typing import NamedTuple

@@ -5,8 +5,6 @@ leader, as it does after a restore. It tests only the checksums' version before 
 with force none. It needs the root key's version only at its next start.
 """
 
-from __future__ import annotations
-
 from bao_backup.core.errors.restore import SealKeyRetiredError
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.snapshot.contents import UNKNOWN_SEAL, Contents

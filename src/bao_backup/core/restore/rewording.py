@@ -5,8 +5,6 @@ Job's message as text. So options become fields when a message is written to a d
 translates them back.
 """
 
-from __future__ import annotations
-
 import re
 
 from bao_backup.core.errors.rewording import replace_patterns, strip_option_hints

@@ -4,8 +4,6 @@
 these variables contains a secret, only paths to files that do.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from bao_backup.core.documents.auth import ServerAccess

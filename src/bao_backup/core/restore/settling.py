@@ -5,8 +5,6 @@ from health samples whether the cluster has a stable leader or stays sealed
 (docs/decisions/0011-how-a-restore-ends.md). `data_origin` then decides which data that leader has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A standby has several independent in-memory caches. One matching response says n
 is "fresh" only if all match (docs/decisions/0031-standbys-after-a-restore.md).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from enum import StrEnum

@@ -5,8 +5,6 @@ mounts and identities in its memory. After another cluster's snapshot, every run
 may also keep its Raft TLS key (docs/decisions/0031-standbys-after-a-restore.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping, Sequence
 
 from bao_backup.core.errors.base import one_line

@@ -7,11 +7,9 @@ Each target compares with its own backups. So one event may leave marks on diffe
 targets. They are matched by the periods in which the event happened.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -29,7 +27,7 @@ from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.formatting import format_time
 from bao_backup.core.snapshot.inventory_diff import AreaChange, is_loss
 
-Mark: TypeAlias = ShrunkBackup | ForkedBackup
+type Mark = ShrunkBackup | ForkedBackup
 
 #: Replaces `accept` in the hint for a loss if the backup has also forked, since `accept` clears both marks.
 FOLLOW_FORK_STEPS = "follow the steps for this backup's fork (ClusterForked)"

@@ -1,7 +1,5 @@
 """Judges whether a store's lifecycle rules delete a pinned backup, after `pin` has tried to exempt it."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import NamedTuple

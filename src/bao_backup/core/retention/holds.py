@@ -7,8 +7,6 @@ A store's lifecycle rules do not know about holds. `rule_deletes_before` and `ca
 such a rule may endanger a pinned backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Tells the user how to review the backups that no rule of a plan will ever delete."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

@@ -33,8 +33,6 @@ Reading hundreds of receipts costs too much for a single deletion, so `count_def
 or a copy leave its deletions to a later run. Deferring only keeps more, so it may rely on names alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta, tzinfo
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """The rules of a retention policy. `core.retention.plan` explains and applies them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime, timedelta
 

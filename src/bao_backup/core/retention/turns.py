@@ -1,7 +1,5 @@
 """Tells clusters that took turns in a folder from clusters that followed each other."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from itertools import groupby

@@ -4,8 +4,6 @@ The settings are one JSON document in `BACKUP_CONFIG`. `CLUSTER_NAMESPACE`, `CLU
 are also set, for users who inspect the Job. No variable holds a secret, only the paths of secret files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bao_backup.core.run.settings import RunSettings

@@ -1,7 +1,5 @@
 """The hint for a target that is full. Each target has its own retention, and another one's frees nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,7 +1,5 @@
 """Why a Job may end without a result, and what to do about each reason."""
 
-from __future__ import annotations
-
 from bao_backup.core.values import Value
 
 

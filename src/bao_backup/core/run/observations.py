@@ -4,8 +4,6 @@ A backup succeeds even if it cannot list its target. The empty fields of its res
 which must end no finding.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

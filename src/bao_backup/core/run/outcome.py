@@ -3,8 +3,6 @@
 Decides whether a successful run covered the damage that an earlier run found, for cron and managers.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from bao_backup.core.catalog.backups import KeysProof, Trigger, VerifyLevel

@@ -1,7 +1,5 @@
 """Decides whether a run without a manager did all that it had to, besides storing its backup."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger

@@ -6,8 +6,6 @@ A gate is the command that waits for a backup before an upgrade. Its request exp
 later backup of that class would hold upgraded data, and retention would delete a real one to keep it.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from bao_backup.core.catalog.backups import Trigger

@@ -1,9 +1,7 @@
 """Builds the result of an executor, and shortens it for Kubernetes."""
 
-from __future__ import annotations
-
 from datetime import datetime
-from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, NamedTuple, cast
 
 import msgspec
 from msgspec.structs import replace
@@ -22,7 +20,6 @@ if TYPE_CHECKING:  # only restores load these modules
     from bao_backup.core.restore.initialization import CompletedInit
     from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 
-T = TypeVar("T")
 #: Kubernetes keeps 4,096 bytes of a termination message. This limit leaves a reserve.
 MAX_RESULT_BYTES = 3500
 
@@ -225,7 +222,7 @@ def decode_result(body: bytes) -> Result | None:
     """
     try:
         return _sanitize_strings(decode_json(body, Result))
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         return None
 
 
@@ -236,7 +233,7 @@ def reword_for_manager(result: Result | None) -> Result | None:
     return replace(result, message=reword_for_cluster_document(result.message))
 
 
-def _sanitize_strings(value: T) -> T:
+def _sanitize_strings[T](value: T) -> T:
     """Make all strings in a value printable, recursing into tuples and structs."""
     sanitized: object = value
     if isinstance(value, str):

@@ -1,7 +1,5 @@
 """The settings of one run. `environment` passes them to its executor."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 import msgspec

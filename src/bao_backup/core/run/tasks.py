@@ -1,7 +1,5 @@
 """The command, time limit and document of each maintenance task: check, scrub, drill, prune and copy."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Selects the warnings of a run that are sent to its receivers."""
 
-from __future__ import annotations
-
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, SHRUNK_PREFIX, Result
 

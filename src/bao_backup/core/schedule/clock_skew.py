@@ -1,7 +1,5 @@
 """Compares this machine's clock with another one."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 

@@ -1,7 +1,5 @@
 """Tracks when the credentials of a run expire, and decides when to warn about it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from enum import StrEnum

@@ -15,8 +15,6 @@ library. `@every <duration>` is also supported, and counts from the epoch in UTC
   both occurrences of a repeated one, so that the real time between slots stays the same.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from datetime import UTC, datetime, timedelta, tzinfo
 from functools import lru_cache

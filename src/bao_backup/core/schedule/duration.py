@@ -4,8 +4,6 @@ The syntax is that of Go's `time.ParseDuration`: numbers with a unit each, units
 (or µs) and ns. Weeks and days may come first. Less than a microsecond is truncated.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """A priority queue of clusters, by the time of their next reconciliation."""
 
-from __future__ import annotations
-
 import heapq
 from datetime import datetime
 

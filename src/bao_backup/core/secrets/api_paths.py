@@ -1,7 +1,5 @@
 """Derives the API paths of keys, CAs, connections and roles from their storage records, offline."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bao_backup.core.barrier.mounts import Mount

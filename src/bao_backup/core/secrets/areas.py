@@ -5,8 +5,6 @@ ordinary use, belong to no area. Every record that is not listed here gets a fal
 unknown records are never missed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import NamedTuple
 

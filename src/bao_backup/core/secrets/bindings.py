@@ -8,8 +8,6 @@ entity gets a second alias, so that templates with the old accessor still resolv
 alias, which is moved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import cache, cached_property

@@ -1,7 +1,5 @@
 """Detects how a secret changed between two backups, and which backup to restore it from."""
 
-from __future__ import annotations
-
 import hashlib
 from datetime import datetime, timedelta
 from enum import StrEnum

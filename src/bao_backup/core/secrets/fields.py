@@ -3,16 +3,12 @@
 Such a field is ignored while it is unset. If it is set, it is reported and never dropped silently.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from bao_backup.core.secrets.item import Item, same_value
-
-T = TypeVar("T", bound=msgspec.Struct)
 
 UPGRADE_HINT = "upgrade bao-backup"
 #: How Go formats a zero duration and a zero time.
@@ -90,7 +86,7 @@ def unknown_fields(record: Mapping[str, Any], known_names: Collection[str]) -> d
     return {name: value for name, value in record.items() if name not in known_names and _holds_value(value)}
 
 
-def decode_record(record: bytes | Mapping[str, Any], struct_type: type[T]) -> T:
+def decode_record[T: msgspec.Struct](record: bytes | Mapping[str, Any], struct_type: type[T]) -> T:
     """Decode a JSON record, or part of one. Raises UnknownFieldsError or msgspec.DecodeError."""
     fields = msgspec.json.decode(record, type=dict[str, Any]) if isinstance(record, bytes) else record
     reject_unknown_fields(fields, struct_type.__struct_encode_fields__)

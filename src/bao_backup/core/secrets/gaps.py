@@ -1,7 +1,5 @@
 """Tracks the records that could not be decrypted or parsed, so that none is skipped silently."""
 
-from __future__ import annotations
-
 from bao_backup.core import shell
 from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.record_forms import RecordForm, classify_record

@@ -1,7 +1,5 @@
 """Parses entities, groups, aliases and login MFA from a backup's records (`helper/identity/types.proto`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -4,8 +4,6 @@ Also compares the values of items, and handles expiry: an expired item is restor
 name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from decimal import Decimal

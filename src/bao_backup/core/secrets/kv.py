@@ -8,8 +8,6 @@ Each segment of that name is encrypted separately and deterministically, with a 
 segments (`EncryptedKeyStorageWrapper` and convergent encryption, version 3, of `sdk/helper/keysutil`).
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import string
@@ -147,7 +145,7 @@ def read_metadata(plaintext: bytes) -> SecretMetadata | None:
             for pair in map(read_message, _repeated_messages(fields, 10))
         }
         lifetime = number_field(read_message(bytes_field(fields, 9)), 1) if 9 in fields else 0
-    except (NotProtobufError, UnicodeDecodeError):
+    except NotProtobufError, UnicodeDecodeError:
         return None
     if not name:
         return None
@@ -183,7 +181,7 @@ def parse_json_object(plaintext: bytes) -> dict[str, Any] | None:
     """Parse a JSON object, such as a secret's fields. Return None for anything else."""
     try:
         return _JSON_OBJECT_DECODER.decode(plaintext)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
 
 
@@ -229,7 +227,7 @@ def read_name_key(plaintext: bytes) -> bytes | None:
     """Return the key in the decrypted `NAME_KEYS` record, or None unless it holds exactly one."""
     try:
         keys = [entry.key for entry in msgspec.json.decode(plaintext, type=_Archive).keys if entry.key]
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     return keys[0] if len(keys) == 1 else None
 

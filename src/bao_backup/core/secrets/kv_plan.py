@@ -1,7 +1,5 @@
 """Decides what a secret in KV version 2 needs: a new version, metadata, both or nothing."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from enum import Enum, auto

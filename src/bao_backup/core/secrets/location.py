@@ -1,7 +1,5 @@
 """Resolves where a restore writes: at the backup's own path, or at the path given with `--into`."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from bao_backup.core.barrier.mounts import POLICIES, Mount

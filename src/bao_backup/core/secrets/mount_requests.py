@@ -3,8 +3,6 @@
 Also compares the tuning of an existing mount with the backup's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ Each decoder returns None for an unknown format. It raises UnknownFieldsError fo
 set, or for an unknown value, because either may be a restriction.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode
 from collections.abc import Mapping
 from typing import Any, NamedTuple
@@ -127,7 +125,7 @@ def decode_role(plaintext: bytes) -> dict[str, Any] | None:
         return None
     try:
         networks = [_format_cidr(network) for network in fields.get("allowed_ip_sans_cidr", ())]
-    except (KeyError, TypeError, ValueError):
+    except KeyError, TypeError, ValueError:
         return None
     return fields | {"allowed_ip_sans_cidr": networks}
 
@@ -157,7 +155,7 @@ def decode_issuer(plaintext: bytes) -> dict[str, Any] | None:
             ),
             "enable_aia_url_templating": urls.pop("enable_templating", False),
         }
-    except (AttributeError, KeyError, TypeError):
+    except AttributeError, KeyError, TypeError:
         return None
     fields |= {name: urls.pop(name, None) or [] for name in _URL_FIELDS.split()}
     reject_unknown_fields(urls | {"usage": usage & ~sum(_USAGE_BITS.values())}, ())

@@ -4,8 +4,6 @@ A destination compares an `Item` with the server and returns a `Comparison`. `de
 an `Action`.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Any, NamedTuple
 

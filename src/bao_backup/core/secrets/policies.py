@@ -4,8 +4,6 @@ Policies come from decrypted records (`vault/policy_store.go`) or from the API. 
 openbao.org/docs/concepts/policies.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Parses the records of quotas (`vault/quotas`), which a server deletes with their mount or namespace."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from bao_backup.core.secrets.fields import is_set

@@ -3,8 +3,6 @@
 A login is a token or an AppRole secret ID. Restoring the older backup makes the revoked ones valid again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple

@@ -1,7 +1,5 @@
 """Roles of auth methods: which can be restored, and how their fields are compared and written."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

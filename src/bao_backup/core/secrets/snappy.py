@@ -4,8 +4,6 @@ https://github.com/google/snappy/blob/main/framing_format.txt, and format_descri
 Checksums are not verified: the barrier has authenticated the record.
 """
 
-from __future__ import annotations
-
 #: The canary of `sdk/helper/compressutil`, and the stream identifier.
 _MAGIC = b"S\xff\x06\x00\x00sNaPpY"
 _COMPRESSED = 0
@@ -33,7 +31,7 @@ def decompress_snappy(value: bytes) -> bytes:
             data = value[start + _CHECKSUM_BYTES : end]
             position = end
             blocks.append(_decompress_block(data) if chunk_type == _COMPRESSED else data)
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return value
     return b"".join(blocks)
 

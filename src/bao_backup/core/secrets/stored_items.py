@@ -1,7 +1,5 @@
 """Converts stored secrets and policies to items, and parses the configuration of KV engines."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

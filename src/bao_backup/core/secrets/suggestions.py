@@ -1,7 +1,5 @@
 """Suggests similar paths for one that is not in a backup: other case, other slashes, or the API's form."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 

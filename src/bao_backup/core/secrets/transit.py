@@ -4,8 +4,6 @@
 from `sdk/helper/keysutil/policy.go` in each product.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Chooses the restore that undoes the last change in the history of a path."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 

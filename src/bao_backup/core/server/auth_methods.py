@@ -3,8 +3,6 @@
 Code that depends on a method reads its `facts`. The login requests are in `adapters/openbao/login.py`.
 """
 
-from __future__ import annotations
-
 from enum import Enum, StrEnum, auto
 from typing import NamedTuple
 

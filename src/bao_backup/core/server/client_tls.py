@@ -1,7 +1,5 @@
 """The TLS flags of the `bao` and `vault` commands that are printed for users to paste."""
 
-from __future__ import annotations
-
 from bao_backup.core.values import Value
 
 

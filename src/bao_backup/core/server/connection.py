@@ -1,7 +1,5 @@
 """Rules for connecting to servers: address parsing, plain HTTP, and backoff after a rate limit."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable

@@ -5,8 +5,6 @@ Raft. Behind a load balancer, only the data shows which node responded
 (docs/decisions/0029-load-balancers.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from bao_backup.core.values import Value

@@ -1,7 +1,5 @@
 """The status that a node reports without a login, whether it is initialised or not."""
 
-from __future__ import annotations
-
 from bao_backup.core.server.nodes import NodeState, describe_address
 from bao_backup.core.values import Value
 

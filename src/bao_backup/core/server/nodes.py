@@ -1,7 +1,5 @@
 """The nodes of a cluster, their states and their leader, and the likely cause when none of them leads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from enum import StrEnum
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """How an address routes to the nodes of a cluster: directly to one, or through a load balancer."""
 
-from __future__ import annotations
-
 import re
 from enum import Enum, StrEnum, auto
 

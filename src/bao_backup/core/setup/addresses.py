@@ -1,7 +1,5 @@
 """Chooses the server addresses of a new document."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Compares documents for a safe's update, and lists the Secrets that one needs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """The content of the production document, and of the safe's document for restores."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Where the files of a production set-up are: on its host, and in its safe."""
 
-from __future__ import annotations
-
 SETUP_ACTION = "set up production"
 UPDATE_ACTION = "update the safe"
 

@@ -1,7 +1,5 @@
 """The AppRoles of a production set-up, and whether those on a server match them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any, NamedTuple

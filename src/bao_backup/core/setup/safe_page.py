@@ -1,7 +1,5 @@
 """The page in the safe, with one site's commands for each emergency."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from string import Template

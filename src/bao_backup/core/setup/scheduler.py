@@ -1,7 +1,5 @@
 """Builds the systemd unit and the crontab that run bao-backup on schedule."""
 
-from __future__ import annotations
-
 import posixpath
 import shlex
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The script with which a store's administrator grants both users their permissions."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -6,8 +6,6 @@ sources: barrier views of the core, the expiration manager, token store, policy 
 mounts and namespaces).
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable

@@ -4,8 +4,6 @@ The digests from a first pass verify each block of a second pass before it is se
 would be too late: a server accepts a complete snapshot even if more data follows it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from typing import NamedTuple
 

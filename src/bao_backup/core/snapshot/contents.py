@@ -1,7 +1,5 @@
 """The results of the archive reader: metadata, digests and inventory."""
 
-from __future__ import annotations
-
 from bao_backup.core.formatting import format_count
 from bao_backup.core.values import Value
 

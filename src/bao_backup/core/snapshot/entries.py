@@ -3,8 +3,6 @@
 For callers that decrypt values. To compare records, use `records`, which only needs their digests.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from bao_backup.core.errors.verification import ArchiveError

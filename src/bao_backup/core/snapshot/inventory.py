@@ -4,8 +4,6 @@ The inventory does not decide whether a snapshot is good: its checksums do. Futu
 records. Then the inventory is marked as incomplete.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable
@@ -283,7 +281,7 @@ def parse_seal_config(value: bytes) -> Seal | None:
     """Parse `core/seal-config`. Returns None for an unknown format."""
     try:
         config = msgspec.json.decode(value, type=SealConfig)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         return None
     return Seal(type=config.type, shares=config.secret_shares, threshold=config.secret_threshold)
 

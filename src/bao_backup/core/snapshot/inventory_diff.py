@@ -3,8 +3,6 @@
 An entry is *lasting* if it stays until a user deletes it, and *transient* if it expires or is tidied.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta
 

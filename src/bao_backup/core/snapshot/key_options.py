@@ -1,7 +1,5 @@
 """Names the options that open a backup, for hints. Backups print them too, and load no decrypting code."""
 
-from __future__ import annotations
-
 _KEY_OPTIONS = {
     "shamir": "--unseal-keys -",
     "static": "--static-key FILE",

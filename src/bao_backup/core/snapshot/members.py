@@ -3,8 +3,6 @@
 The two lines of `SHA256SUMS` are in any order (the server iterates over a Go map).
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Callable

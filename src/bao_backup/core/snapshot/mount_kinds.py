@@ -4,8 +4,6 @@ The mount table is encrypted, and users choose the names in KV version 1. So a f
 counts as expiring if the rest of the mount looks like the engine that has it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Mapping
 from functools import lru_cache

@@ -3,8 +3,6 @@
 For the few small messages in a snapshot: seal blobs, and data of the KV engine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 _VARINT = 0

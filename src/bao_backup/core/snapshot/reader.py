@@ -9,8 +9,6 @@ hints and the text flag of the gzip header (RFC 1952), and padding in deflate. O
 object covers them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import zlib

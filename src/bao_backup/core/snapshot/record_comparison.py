@@ -9,8 +9,6 @@ Records that a server writes or deletes by itself are recognised by their keys, 
 differences. No list of them is complete: a record that is not listed here is attributed to a client.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from enum import StrEnum

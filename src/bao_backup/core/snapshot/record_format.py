@@ -9,8 +9,6 @@ Three readers share this: `inventory` counts, `records` digests values, `entries
 loop, because a function call for each record would double the time.
 """
 
-from __future__ import annotations
-
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.tar import READING_ARCHIVE
 

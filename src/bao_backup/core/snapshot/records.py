@@ -4,8 +4,6 @@ Reads `state.bin` in constant memory: large values are hashed in pieces. Records
 sorted by key, as bbolt stores them.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple

@@ -5,8 +5,6 @@ A seal blob is the protobuf message BlobInfo of `go-kms-wrapping`. The root key,
 (`vault/seal_wrapped_value.go`).
 """
 
-from __future__ import annotations
-
 from bao_backup.core.snapshot.protobuf import NotProtobufError, bytes_field, number_field, read_message
 from bao_backup.core.values import Value
 

@@ -5,8 +5,6 @@ header with its size (POSIX 1003.1-2001), or GNU's binary size. Links, folders, 
 sparse files are refused, since a snapshot has none.
 """
 
-from __future__ import annotations
-
 import re
 import tarfile
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Detects from its first bytes how another program wrapped a snapshot, and builds the unpack command."""
 
-from __future__ import annotations
-
 import binascii
 import re
 import zlib

@@ -5,8 +5,6 @@ The format is what OpenBao 2.4.4 and Vault 1.21 write: a gzip'd tar of `meta.jso
 message {1: key, 2: value}.
 """
 
-from __future__ import annotations
-
 import hashlib
 import tarfile
 import zlib

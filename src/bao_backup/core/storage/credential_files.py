@@ -3,8 +3,6 @@
 Errors never include a value from the file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

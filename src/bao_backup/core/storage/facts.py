@@ -1,7 +1,5 @@
 """Facts that a store reports about itself: versioning, locks, expiry and encryption."""
 
-from __future__ import annotations
-
 import sys
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """The metadata of stored objects, and the probe objects that checks and runs write to test a store."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from datetime import datetime, timedelta

@@ -3,8 +3,6 @@
 It only computes delays and reads no clock, so it belongs in the core although only one flow uses it.
 """
 
-from __future__ import annotations
-
 
 class RateLimit:
     """Limits the average rate in bytes per second, with bursts of at most `burst` bytes.

@@ -4,8 +4,6 @@ The credential names are the keys of the credentials Secret, as the existing Ope
 and the environment variables of the clouds' own tools.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from enum import StrEnum

@@ -3,8 +3,6 @@
 The `describe_*` functions warn about copies whose encryption does not match their target's recipients.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 

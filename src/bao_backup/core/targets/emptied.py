@@ -4,8 +4,6 @@ A run reports the target's current holdings. The previous ones are in a manager'
 ledger.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from zlib import crc32

@@ -1,7 +1,5 @@
 """The names of the levels to which a backup can be checked. JSON has older names for some of them."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

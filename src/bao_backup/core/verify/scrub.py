@@ -1,7 +1,5 @@
 """Decides which backups a scrub verifies: the least recently verified first, within a byte budget."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import datetime, timedelta
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """Reads the file or folder that is passed to an option such as `--unseal-keys`."""
 
-from __future__ import annotations
-
 import os
 import re
 from pathlib import Path

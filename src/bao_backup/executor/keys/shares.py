@@ -1,7 +1,5 @@
 """Gets the unseal keys of one seal from files, a pipe or prompts, and finds those that open it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path

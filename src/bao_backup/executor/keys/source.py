@@ -1,7 +1,5 @@
 """`KeySource`: loads the keys for each kind of seal, and unseals backups with them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Validates unseal keys against a backup, before they are sent to the servers that restore it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from contextlib import nullcontext

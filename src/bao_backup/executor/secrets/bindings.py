@@ -1,7 +1,5 @@
 """Plans the aliases, MFA rules and quotas that `secrets restore` must restore with a recreated mount."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A branch is the items below one path of a mount in the backup, together with their destination on the server.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing

@@ -1,7 +1,5 @@
 """Finds the history of a path in a cluster's backups, for the command and for the API."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from bao_backup.core.catalog.listing import age_sort_key

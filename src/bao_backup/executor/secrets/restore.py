@@ -1,7 +1,5 @@
 """`secrets restore`, for the command line and the API: plans the restore of items, mounts and namespaces."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Reads the CAs that a set-up copies."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bao_backup.adapters.openbao.connection import read_ca_certificates

@@ -1,7 +1,5 @@
 """Finds a cluster's nodes, and creates its AppRoles."""
 
-from __future__ import annotations
-
 import json
 import socket
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Formats the documents that `init` writes as commented YAML."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

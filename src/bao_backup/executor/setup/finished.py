@@ -1,7 +1,5 @@
 """Describes a finished set-up, and finds the options that cannot mean it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from contextlib import suppress

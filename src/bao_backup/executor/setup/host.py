@@ -1,7 +1,5 @@
 """Finds the programs on this machine, and what of it the service could not reach."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

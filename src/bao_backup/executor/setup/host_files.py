@@ -1,7 +1,5 @@
 """Reads what a host's files say today, for the update of its safe."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path

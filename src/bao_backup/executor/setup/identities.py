@@ -1,7 +1,5 @@
 """Makes age identities, and never replaces one."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

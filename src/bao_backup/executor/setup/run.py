@@ -4,8 +4,6 @@ No record of progress is kept. Each step keeps what exists, and the host's docum
 same command continues after any failure.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field

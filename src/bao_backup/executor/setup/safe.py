@@ -1,7 +1,5 @@
 """Reads an existing safe, and keeps a safe from the wrong place and the wrong cluster."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

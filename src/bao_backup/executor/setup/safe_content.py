@@ -1,7 +1,5 @@
 """Derives the files of a safe from a set-up, for a new safe and for an update."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import msgspec

@@ -1,7 +1,5 @@
 """Looks into a target whose permissions may not exist yet."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import NamedTuple

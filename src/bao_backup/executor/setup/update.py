@@ -4,8 +4,6 @@ Each file is copied into a dated folder before it is replaced or removed, and is
 kill leaves a whole safe, and the same command continues.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the shell's variables that the set-up was tested with. Neither systemd nor cron passes them on."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable
 

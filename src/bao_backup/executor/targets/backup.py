@@ -1,7 +1,5 @@
 """Executes `backup`. From cron, the first target that works takes it, and the others get copies."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Plans a copy: opens and lists its targets, and chooses the backups of each route."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Copies backups from one target into another. A copy task has a route for each source."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Resolves a target that a URL names as the destination of a cluster's backups."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from bao_backup.core.documents.backup import BackupSpec

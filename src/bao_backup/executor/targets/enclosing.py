@@ -3,8 +3,6 @@
 Messages print a cluster's folder, PREFIX/NAMESPACE/NAME, which is easily mistaken for a target.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import islice

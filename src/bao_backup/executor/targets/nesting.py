@@ -1,7 +1,5 @@
 """Detects a document whose target is a cluster's folder. It only warns: scheduled backups must go on."""
 
-from __future__ import annotations
-
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.host.blocking import call_with_timeout
 from bao_backup.ports import Store

@@ -1,7 +1,5 @@
 """Decides which of a cluster's targets a restore reads, and which one takes its safety backup."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial

@@ -1,7 +1,5 @@
 """An open target, and one cluster's backups in it: what commands and tasks work on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field

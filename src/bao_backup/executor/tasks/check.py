@@ -1,7 +1,5 @@
 """The task `check`: tests a configuration before the first scheduled backup."""
 
-from __future__ import annotations
-
 import os
 import secrets
 from collections.abc import Mapping, Sequence

@@ -3,8 +3,6 @@
 It carries out the plan that `executor.targets.copy_plan` makes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

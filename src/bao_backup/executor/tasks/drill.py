@@ -1,7 +1,5 @@
 """The task `drill`: restores a backup into an isolated server, and records the verdict."""
 
-from __future__ import annotations
-
 import secrets
 import tempfile
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Finds the newest good backup in a target for a manager, which learns of discarded backups that way."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 

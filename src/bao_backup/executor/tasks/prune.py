@@ -1,7 +1,5 @@
 """The task `prune`: applies the retention policy now."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,13 +1,11 @@
 """Runs any task as a process, with a deadline. A result is written even if a signal interrupts it."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime
 from pathlib import Path
-from typing import Generic, NamedTuple, Self, TypeVar
+from typing import NamedTuple, Self
 
 import msgspec
 
@@ -25,13 +23,9 @@ from bao_backup.ports import Reporter
 from bao_backup.terminal.warnings import WARNING_PREFIX
 from bao_backup.wiring import cancel_on_signals
 
-RequestT = TypeVar("RequestT")
-PlanT = TypeVar("PlanT")
-OutcomeT = TypeVar("OutcomeT")
-
 
 @dataclass(frozen=True)
-class TaskKind(Generic[RequestT, PlanT, OutcomeT]):
+class TaskKind[RequestT, PlanT, OutcomeT]:
     """The definition of a task: how to plan it, execute it and build its result."""
 
     #: The task's name, for error messages.
@@ -59,7 +53,7 @@ class _Timeouts(NamedTuple):
 
 
 @dataclass(frozen=True)
-class _FinishedTask(Generic[OutcomeT]):
+class _FinishedTask[OutcomeT]:
     result: Result
     outcome: OutcomeT | BaoBackupError
 
@@ -67,7 +61,7 @@ class _FinishedTask(Generic[OutcomeT]):
         return replace(self, result=result or self.result)
 
 
-def run_task(
+def run_task[RequestT, PlanT, OutcomeT](
     kind: TaskKind[RequestT, PlanT, OutcomeT],
     load: Callable[[], RequestT],
     *,
@@ -127,7 +121,7 @@ def run_task(
     return finished_task.outcome, finished_task.result
 
 
-def plan_task(
+def plan_task[RequestT, PlanT, OutcomeT](
     kind: TaskKind[RequestT, PlanT, OutcomeT],
     load: Callable[[], RequestT],
     result_file: Path | None,
@@ -143,7 +137,7 @@ def plan_task(
         return plan
 
 
-def _load_and_plan(
+def _load_and_plan[RequestT, PlanT, OutcomeT](
     kind: TaskKind[RequestT, PlanT, OutcomeT], load: Callable[[], RequestT], context: RunContext
 ) -> tuple[RequestT, PlanT]:
     def work() -> tuple[RequestT, PlanT]:

@@ -1,7 +1,5 @@
 """The task `scrub`: re-verifies stored backups in rotation, within a budget."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """The table of tasks. `core.run.tasks` has the command with which a manager starts each of them."""
 
-from __future__ import annotations
-
 from bao_backup.executor.targets.copy_plan import plan_copy
 from bao_backup.executor.tasks import check, copy, drill, prune, scrub, verify
 from bao_backup.executor.tasks.runner import TaskKind

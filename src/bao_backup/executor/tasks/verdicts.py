@@ -1,7 +1,5 @@
 """Collects the verdicts on the backups that a task read, and builds its result from them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 

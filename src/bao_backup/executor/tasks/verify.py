@@ -3,8 +3,6 @@
 A local file has no receipt, and nothing is written for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Saves receipts and attestations in the history before their deletion, and reads them back."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import datetime

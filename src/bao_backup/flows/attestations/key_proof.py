@@ -1,7 +1,5 @@
 """Determines whether the keys that last opened a backup also open others. After a rekey they do not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from bao_backup.core.attestations.opened import OpenedBackup, decode_legacy_opened

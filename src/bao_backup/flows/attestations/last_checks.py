@@ -1,11 +1,9 @@
 """Finds when a stored backup last passed a check, whoever ran it: a manager, cron or a user."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from datetime import datetime
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bao_backup.core.attestations.predicates import DrilledBackup, VerifiedPredicate
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
@@ -18,7 +16,6 @@ from bao_backup.flows.storage.read import Readable
 
 #: At most this many attestations are read, newest first.
 _MAX_ATTESTATIONS_READ = 5
-T = TypeVar("T")
 
 
 class PassedDrill(NamedTuple):
@@ -63,7 +60,7 @@ def _newest_attestations(
     return names[:_MAX_ATTESTATIONS_READ]
 
 
-def _first_valid_result(
+def _first_valid_result[T](
     names: Iterable[AttestationName], read: Callable[[AttestationName], T | None]
 ) -> T | None:
     """Return the first result of `read` that is not None, skipping invalid and unreadable attestations."""

@@ -5,8 +5,6 @@ the bucket is not enough to add a backup that counts, or to change a receipt. Th
 the digest of the previous receipt, so that a missing or repeated one is detected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from hashlib import sha256
 

@@ -1,11 +1,9 @@
 """Writes and reads attestations: small objects next to a backup, each created once and never changed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bao_backup import __version__
 from bao_backup.core.attestations.predicates import FallbackBackup, VerifiedPredicate
@@ -28,10 +26,8 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.storage.read import Readable, read_small
 from bao_backup.ports import Store
 
-P = TypeVar("P", bound=Predicate)
 
-
-class ValidAttestation(NamedTuple, Generic[P]):
+class ValidAttestation[P: Predicate](NamedTuple):
     """A validated attestation with its decoded predicate, and the keys that signed it."""
 
     #: The SHA-256 of the backup that it is about.
@@ -107,7 +103,7 @@ def record_fallback(store: Store, kind: AttestationKind, key: str, receipt: Rece
         )
 
 
-def read_attestation(
+def read_attestation[P: Predicate](
     store: Readable, name: AttestationName, type_: type[P], trusted: Sequence[PublicKey] = ()
 ) -> ValidAttestation[P]:
     """Read an attestation, and check that its content matches its key.

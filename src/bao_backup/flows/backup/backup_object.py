@@ -4,8 +4,6 @@ A run may have two instances, for example if Kubernetes restarts a pod. The firs
 the receipt describes the object next to it, unless an instance is killed between overwriting the two.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 
@@ -278,7 +276,7 @@ class BackupObject:
         """Write the receipt. If that fails, delete the object: each retry would leave another one."""
         try:
             self._put_receipt(receipt, stored)
-        except (ObjectExistsError, ObjectChangedError):
+        except ObjectExistsError, ObjectChangedError:
             raise
         except StorageError:
             if not self._may_have_receipt():

@@ -1,7 +1,5 @@
 """Diagnoses a target after a backup: what it holds, and what needs attention. It changes nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A backup becomes visible after all checksums in the snapshot were verified, and 
 is written.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing, suppress
 from datetime import datetime
@@ -146,7 +144,7 @@ class BackupFlow:
                 try:
                     leader = self._find_leader()
                     return self._try_once(leader, started), False
-                except (ObjectExistsError, ObjectChangedError):
+                except ObjectExistsError, ObjectChangedError:
                     existing = self._backup_object.find_completed()
                     if existing is None:
                         raise
@@ -262,7 +260,7 @@ class BackupFlow:
         with self._context.cancellation.close_on_cancel(self._bao.interrupt):
             try:
                 return self._bao.snapshot(leader)
-            except (SnapshotDeniedError, UnknownTokenError):
+            except SnapshotDeniedError, UnknownTokenError:
                 if is_fresh_login:
                     raise
         self._context.reporter.report("the server no longer accepts the token; logging in again")

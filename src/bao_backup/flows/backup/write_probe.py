@@ -1,7 +1,5 @@
 """Tests, before a folder's first backup, that receipts can be written and conditional writes work."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from bao_backup.core.errors.storage import BackupsMissingError, ObjectExistsError, StorageError

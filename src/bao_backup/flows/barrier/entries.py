@@ -4,8 +4,6 @@ A partial read does not verify the snapshot. So if a record fails authentication
 the whole backup before it is marked as damaged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 
 from bao_backup.core.errors.base import BaoBackupError

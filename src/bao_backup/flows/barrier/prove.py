@@ -1,7 +1,5 @@
 """The flow of `prove`: verifies that the provided keys open a backup, and that its cluster created it."""
 
-from __future__ import annotations
-
 import hashlib
 
 from bao_backup.core.attestations.opened import OpenedRecords

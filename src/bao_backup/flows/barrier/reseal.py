@@ -1,7 +1,5 @@
 """Streams a copy of a stored backup with a new Shamir seal."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

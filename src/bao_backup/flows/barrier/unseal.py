@@ -1,7 +1,5 @@
 """Opens the barrier of a stored backup with the given keys."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple

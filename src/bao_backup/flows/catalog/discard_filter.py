@@ -1,7 +1,5 @@
 """Selects backups for `discard` by their time, their class, and what their receipts say."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

@@ -3,8 +3,6 @@
 This needs no `shrunk` mark: a small cluster loses too little to get one, and `accept` removes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Sequence
 from typing import NamedTuple
 
@@ -163,7 +161,7 @@ class _Search:
         self._cancellation.raise_if_cancelled()
         try:
             return read_trusted_receipt(self._store, key, self._trusted)
-        except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+        except ObjectNotFoundError, ObjectArchivedError, VerificationError:
             return None
         except BaoBackupError as error:
             self._record_failure(error)

@@ -3,8 +3,6 @@
 If nothing matches, it searches the neighbouring folders, so that the error can say where the backups are.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -233,7 +231,7 @@ def _exists(store: Readable, key: str) -> bool:
     # Least-privilege credentials are denied outside the cluster's folder, even for a missing object.
     try:
         store.head(key)
-    except (ObjectNotFoundError, StorageDeniedError):
+    except ObjectNotFoundError, StorageDeniedError:
         return False
     return True
 

@@ -1,7 +1,5 @@
 """Hints for the errors of a backup lookup, phrased for the caller's interface."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from bao_backup.core import shell

@@ -1,7 +1,5 @@
 """Finds the backup that must stay when a user deletes others."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from datetime import datetime

@@ -4,14 +4,12 @@ The cluster's history may have forked (`find_fork`). The backup may come from a 
 a disaster (`find_replacement`). Or it may be missing data that an older backup has (`describe_missing_data`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import cache
 from itertools import dropwhile, islice
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from bao_backup.core.attestations.predicates import ForkedBackup, ShrunkBackup
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
@@ -38,7 +36,7 @@ _MAX_RECEIPTS = 50
 #: How many of the backups before a loss are sorted by their streams. A late slot is overtaken by only a few.
 _MAX_PREDECESSORS = 10
 
-_StreamOrder: TypeAlias = Callable[[StoredBackup], tuple[datetime, tuple[datetime, datetime, str]]]
+type _StreamOrder = Callable[[StoredBackup], tuple[datetime, tuple[datetime, datetime, str]]]
 
 
 class Fork(NamedTuple):
@@ -87,7 +85,7 @@ def _newest_key_per_side(
     *_, name = parse_attestation_keys(forked.attestations, {AttestationKind.FORKED})
     try:
         fork_index = read_attestation(store, name, ForkedBackup).predicate.before.index
-    except (StorageError, VerificationError):
+    except StorageError, VerificationError:
         return {}
     sides: dict[str, str] = {}
     for backup in islice(good_backups(backups), _MAX_RECEIPTS):
@@ -208,7 +206,7 @@ def _read_previous_key(store: Readable, marked: StoredBackup) -> str | None:
     *_, name = parse_attestation_keys(marked.attestations, {AttestationKind.SHRUNK})
     try:
         previous = read_attestation(store, name, ShrunkBackup).predicate.previous
-    except (StorageError, VerificationError):
+    except StorageError, VerificationError:
         return None
     return plain_key(relocate_key(folder_of(marked.key), previous))
 

@@ -1,7 +1,5 @@
 """Reads what a target's listing says about the health of a cluster, for `health` and the managers."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

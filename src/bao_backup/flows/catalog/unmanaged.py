@@ -3,8 +3,6 @@
 `describe_shared_folder` detects a related mistake: two clusters, or two managers, that write to one folder.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -104,7 +102,7 @@ def find_unmanaged_after_change(
         previous = read_receipt(store, receipt.previous)
     except _ACCESS_ERRORS:
         pass
-    except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+    except ObjectNotFoundError, ObjectArchivedError, VerificationError:
         return []
     else:
         if previous.cluster.id in {"", receipt.cluster.id} and previous.trust == receipt.trust:
@@ -143,7 +141,7 @@ def find_mismatches(
             return MismatchKind.UNTRUSTED
         except _ACCESS_ERRORS:
             return MismatchKind.DENIED
-        except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+        except ObjectNotFoundError, ObjectArchivedError, VerificationError:
             return None  # no change of the document causes these
         return None
 

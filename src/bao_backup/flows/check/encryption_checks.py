@@ -3,8 +3,6 @@
 Identities are tested on a probe for each recipient, and on the beginning of stored backups.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing
 
@@ -180,5 +178,5 @@ def _decrypts_head(identity: Identity, head: bytes) -> bool:
     try:
         with closing(decrypt([head], [identity], "a backup")) as chunks:
             return bool(next(chunks, b""))
-    except (IdentityError, ArchiveError):
+    except IdentityError, ArchiveError:
         return False

@@ -1,7 +1,5 @@
 """Collects the lines of a check."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from bao_backup.core.check.report import CheckLine, failed_line, skipped_line, warning_line

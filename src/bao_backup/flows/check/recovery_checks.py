@@ -1,7 +1,5 @@
 """Tries the credentials that only drills and restores use: the seal's keys, and the login for restores."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from bao_backup.core.barrier.sealed import SealedBarrier

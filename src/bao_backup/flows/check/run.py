@@ -3,8 +3,6 @@
 It stores no snapshot, and removes its probes and its token.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Tests the server for a check: leader, clock, login, snapshot, seal and nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Tests the store for a check: writes probe objects next to the backups, and reads the store's settings."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Builds the copy that a drill restores: resealed with temporary keys, without audit devices and quotas."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO, NamedTuple

@@ -1,11 +1,9 @@
 """Executes one restore drill: restores a stored backup into a server, and checks the server's data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from functools import cache
-from typing import IO, TypeVar
+from typing import IO
 
 from msgspec.structs import replace
 
@@ -29,8 +27,6 @@ from bao_backup.flows.verify.damage import clear_damage
 from bao_backup.flows.verify.reader import read_chunks, read_contents
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports.drill import IsolatedServer, ServerSetup
-
-T = TypeVar("T")
 
 #: Opens an isolated server for a backup of this release. Raises DrillServerMissingError.
 OpenServer = Callable[[Release], tuple[IsolatedServer, ServerSetup]]
@@ -150,7 +146,7 @@ class Drill:
             return [f"the backup is still recorded as damaged: {damaged.reason}: {damaged.message}"]
         return []
 
-    def _restore_with_retry(
+    def _restore_with_retry[T](
         self, contents: Contents, restore: Callable[[ScratchServer], T], *, missing_feature: str = ""
     ) -> T:
         """Call `restore` with a new server, and try once more if the backup may have caused a failure.
@@ -209,7 +205,7 @@ class Drill:
             server.load(iter([empty_snapshot]), len(empty_snapshot))
             server.unseal(key)
 
-    def _attempt(self, restore: Callable[[ScratchServer], T]) -> T:
+    def _attempt[T](self, restore: Callable[[ScratchServer], T]) -> T:
         """Start a new, empty server, call `restore` with it, and delete the server afterwards."""
         with self._new_server() as server:
             with self._step(f"start an empty server of version {self._server_release.version}", waits=True):

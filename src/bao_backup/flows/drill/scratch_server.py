@@ -4,8 +4,6 @@ Drills call the steps of `ScratchServer` one by one. `load_for_browsing` runs th
 reaching a verdict on the backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import closing, contextmanager
 from typing import IO

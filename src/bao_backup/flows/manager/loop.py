@@ -1,7 +1,5 @@
 """The manager's loop: reconciles each cluster, or restore, when it is due or has changed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress

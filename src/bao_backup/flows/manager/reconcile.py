@@ -4,12 +4,9 @@ The status is written before any action. On a write conflict no action is execut
 immediately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from datetime import datetime
 from functools import partial
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -28,8 +25,6 @@ from bao_backup.core.reconcile.restore.decide import decide_restore
 from bao_backup.core.reconcile.restore.observed import DiscardRun, ReleaseRun, RestoreAction, StartRestore
 from bao_backup.ports import Clock
 from bao_backup.ports.runtime import RestoreRuntime, Runtime
-
-A = TypeVar("A")
 
 
 async def reconcile(runtime: Runtime, clock: Clock, uid: str) -> datetime | None:
@@ -76,7 +71,7 @@ async def reconcile_restore(runtime: RestoreRuntime, clock: Clock, uid: str) -> 
     return requeue_at
 
 
-async def _execute_all(
+async def _execute_all[A](
     actions: Iterable[A], execute: Callable[[A], Awaitable[None]]
 ) -> BaoBackupError | None:
     """Execute all actions, even if one fails. Return the first error, if any.

@@ -1,7 +1,5 @@
 """The notifications of one run without a manager: pings at its start and end, and its findings."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from datetime import datetime, timedelta

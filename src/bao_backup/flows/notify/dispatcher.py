@@ -1,7 +1,5 @@
 """Sends a manager's notifications in rounds: collect the findings, save the ledger, send."""
 
-from __future__ import annotations
-
 import threading
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 Messages are still sent while the ledger's store is failing, because that failure may itself need reporting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from bao_backup.core.errors.base import BaoBackupError

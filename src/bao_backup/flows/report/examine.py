@@ -1,7 +1,5 @@
 """Evaluates one backup for the report, from its receipt and its attestations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Builds the audit report from the evidence of a cluster's stored and deleted backups."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Reads a server's snapshot to compare its records with a backup's, or to identify its keys. Read-only."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import NamedTuple
@@ -66,7 +64,7 @@ def compare_with_server(
     cancellation = context.cancellation
     cancellation.raise_if_cancelled()
 
-    def server_chunks(stream: Iterable[bytes]) -> Generator[bytes, None, None]:
+    def server_chunks(stream: Iterable[bytes]) -> Generator[bytes]:
         size = 0
         for chunk in stream:
             cancellation.raise_if_cancelled()
@@ -128,7 +126,7 @@ def read_server_keys(bao: Bao, leader: Leader, cancellation: Cancellation) -> Se
                         return ServerKeys(reader.key_generation, reader.seal_keys, members)
                 if reader.size >= MAX_KEY_SEARCH_BYTES:
                     break
-    except (SnapshotDeniedError, ArchiveError):
+    except SnapshotDeniedError, ArchiveError:
         return ServerKeys()
     return ServerKeys()
 
@@ -152,12 +150,10 @@ def _open_snapshot(bao: Bao, leader: Leader, cancellation: Cancellation) -> Iter
         yield stream
 
 
-def _prefetch(
-    chunks: Callable[[], Iterator[bytes]], cancellation: Cancellation
-) -> Generator[bytes, None, None]:
+def _prefetch(chunks: Callable[[], Iterator[bytes]], cancellation: Cancellation) -> Generator[bytes]:
     """Read a store's chunks ahead in a thread, so that a slow store cannot block the run."""
 
-    def source() -> Generator[bytes, None, None]:
+    def source() -> Generator[bytes]:
         yield from chunks()
 
     return read_ahead(source(), cancellation)

@@ -1,7 +1,5 @@
 """Collects evidence of the origin of a settled leader's data: by comparing records, and by a marker."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError

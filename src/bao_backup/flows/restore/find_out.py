@@ -3,8 +3,6 @@
 Changes nothing on the server, apart from logging in and revoking that token.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Takes the first new node from its initialisation until it serves the backup's data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 

@@ -5,8 +5,6 @@ first node with throwaway keys, restores into it, and unseals it with the backup
 other nodes to it, and unseals them too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Searches for another backup of the cluster that matches a server's data better than the restored one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
 from typing import NamedTuple

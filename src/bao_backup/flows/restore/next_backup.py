@@ -3,8 +3,6 @@
 Also records the restore in the store, so that the next backup run can name it as the cause of that loss.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 from typing import NamedTuple

@@ -4,8 +4,6 @@ With a Shamir seal, a join only fetches a Raft challenge. The node answers it wh
 and those of the backup also fit production. See docs/decisions/0035-restore-into-new-servers.md.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
@@ -188,7 +186,7 @@ class _Joiner:
                 refusals += 1
                 if clock.monotonic() - started >= self._retry.probe_timeout:
                     return _Probe.TIMED_OUT
-            except (LeaderLostError, ServerUntrustedError):
+            except LeaderLostError, ServerUntrustedError:
                 cancellation.wait(self._retry.pause)
                 losses += 1
                 if losses == self._retry.attempts:

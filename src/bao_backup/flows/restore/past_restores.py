@@ -1,7 +1,5 @@
 """Recognises a cluster's past restores by their safety backups."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from bao_backup.core.catalog.backups import StoredBackup

@@ -3,8 +3,6 @@
 They are the restored backup, which shows what the restore undid, and the last backup of its cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 
@@ -37,7 +35,7 @@ def choose_pins(
         target, backup = copies[name][0]
         try:
             return read_receipt(target.store, backup.key)
-        except (StorageError, VerificationError):
+        except StorageError, VerificationError:
             unreadable.add(name)
             return None
 

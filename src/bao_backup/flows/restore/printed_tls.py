@@ -1,7 +1,5 @@
 """Selects the TLS settings of a restore that printed commands can reuse."""
 
-from __future__ import annotations
-
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.client_tls import ClientTls
 from bao_backup.host.file_names import is_descriptor_path

@@ -1,7 +1,5 @@
 """Checks the server that would be overwritten, and proposes the restore."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from bao_backup.core.errors.server import LeaderLostError, LoginError, SnapshotError

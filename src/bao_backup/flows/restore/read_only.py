@@ -1,7 +1,5 @@
 """A read-only wrapper for the stores of a dry run."""
 
-from __future__ import annotations
-
 from typing import Any, NoReturn, cast
 
 from bao_backup.core.errors.storage import StorageDeniedError

@@ -5,8 +5,6 @@
 server applied it. A snapshot is submitted at most once, whatever happens.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from types import TracebackType
 from typing import ClassVar, Self

@@ -1,7 +1,5 @@
 """The safety backup: saves the current data before a restore."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -166,7 +164,7 @@ class SafetyBackup:
         try:
             result = flow.take()
             self.key = result.receipt.key
-        except (InterruptedRunError, InternalError):
+        except InterruptedRunError, InternalError:
             raise
         except BaoBackupError as error:
             raise SafetyBackupError(_describe_action(proposal), str(error)) from error

@@ -4,11 +4,8 @@ The leader is found again when it changes. The login is shared by all steps, rep
 revoked at the end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from math import inf
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -28,7 +25,6 @@ from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Reporter
 
-T = TypeVar("T")
 GIB = 1024**3
 
 #: The most token uses that one step needs: write a marker, send the snapshot, look the token up.
@@ -107,7 +103,7 @@ class RestoreServer:
         """Fetch the current state of every node."""
         return HealthSample(nodes=self.bao.nodes())
 
-    def retry(self, operation: Callable[[], T]) -> T:
+    def retry[T](self, operation: Callable[[], T]) -> T:
         """Call `operation`, and retry if the leader was lost. It must be safe to repeat."""
         attempts = 1
         while True:
@@ -180,7 +176,7 @@ class RestoreLogin:
             self._reporter.report("your login may not restore either; trying the document's")
             self._switch_to(document)
 
-    def read_with_any(self, read: Callable[[], T]) -> T:
+    def read_with_any[T](self, read: Callable[[], T]) -> T:
         """Call `read`, which logs in and reads a snapshot. While that is refused, try the next known login.
 
         Raises the last login's LoginError or SnapshotDeniedError, and any other error of `read`.
@@ -231,7 +227,7 @@ class RestoreLogin:
         self._current = login
         self._bao.use_login(login)
 
-    def _naming_source(self, call: Callable[[], T]) -> T:
+    def _naming_source[T](self, call: Callable[[], T]) -> T:
         """Return `call()`. If the token is unknown, the hint says which of the logins it belongs to."""
         try:
             return call()

@@ -1,7 +1,5 @@
 """Finds the backup to restore, verifies it, and reads the same object a second time."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterator, Sequence
 
 from bao_backup.core import shell
@@ -192,7 +190,7 @@ class BackupSource:
             for candidate in eligible_backups(choice, backups)[:_MAX_RECEIPTS_TO_SEARCH]:
                 try:
                     candidate_receipt = read_receipt(store, candidate.key)
-                except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+                except ObjectNotFoundError, ObjectArchivedError, VerificationError:
                     continue
                 if taken_too_late(choice, candidate_receipt):
                     continue
@@ -250,7 +248,7 @@ class BackupSource:
             try:
                 key, receipt = self._resolve()
                 stored = self._source.head(key)
-            except (ObjectNotFoundError, UntrustedBackupError):  # a missing backup has no signature
+            except ObjectNotFoundError, UntrustedBackupError:  # a missing backup has no signature
                 key = (
                     find_encryption_variant(self._source, folder.prefix, self._settings.choice.key)
                     if folder
@@ -336,7 +334,7 @@ class BackupSource:
         read_contents(self._verified)
         return ReadingsDifferError(error.doing, f"{error.why}, but the stored backup is intact")
 
-    def stream_verified(self, stored: Stored, verified: Contents) -> Generator[bytes, None, None]:
+    def stream_verified(self, stored: Stored, verified: Contents) -> Generator[bytes]:
         """Stream the object again, checking each block against the first reading before yielding it.
 
         The check uses SHA-256, without unpacking the archive again. The last chunk is held back until the

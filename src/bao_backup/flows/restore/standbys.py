@@ -1,7 +1,5 @@
 """Finds the standbys that a restore leaves stale, and later checks whether each still is."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from functools import cache

@@ -4,8 +4,6 @@ The upload completes only if the snapshot is unchanged since its verification. I
 reaches the leader and no other node, which `find_direct_leader` selects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import closing
 
@@ -132,7 +130,7 @@ class Submission:
                 self._server.bao.restore(leader, chunks, proposal.contents.size, force=proposal.force)
         except RestoreUnknownError:
             return False
-        except (RestoreCutOffError, LeaderLostError):
+        except RestoreCutOffError, LeaderLostError:
             cancellation.raise_if_cancelled()  # cut off because the run must end
             raise
         except BaoBackupError:

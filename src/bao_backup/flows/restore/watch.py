@@ -1,7 +1,5 @@
 """Watches the server after a snapshot was sent, until the outcome is known."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 One target is enough: the next copy passes a pin on before it applies retention.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple

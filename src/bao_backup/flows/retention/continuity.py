@@ -5,8 +5,6 @@ is good, but until a user accepts it, retention must not drop the others, which 
 Backup runs use `InventoryWatch`, and copies go through `copy_continuity`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -206,7 +204,7 @@ class _Predecessors:
         """Return the backup's receipt, if the backup counts and did not start after the new one."""
         try:
             receipt = read_trusted_receipt(self._store, backup.key, self._trusted)
-        except (ObjectNotFoundError, VerificationError):
+        except ObjectNotFoundError, VerificationError:
             return None
         if (receipt.taken or backup.taken) > self._taken:
             return None

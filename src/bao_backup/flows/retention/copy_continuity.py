@@ -3,8 +3,6 @@
 The source may not know of the break: it may have been emptied, or never had the backups before it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from functools import cached_property
 
@@ -101,7 +99,7 @@ class CopyContinuity:
             return None
         try:
             successor = read_receipt(self._store, later[-1].key)
-        except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+        except ObjectNotFoundError, ObjectArchivedError, VerificationError:
             return None  # it justifies no deletion
         if receipt.taken is None or successor.taken is None or successor.taken < receipt.taken:
             return None

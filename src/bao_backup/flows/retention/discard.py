@@ -4,8 +4,6 @@ The snapshot is deleted first, so that a lock fails the command before anything 
 has room for the record. After a crash the backup counts as lost, and the next `discard` finishes the work.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime

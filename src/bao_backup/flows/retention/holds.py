@@ -1,7 +1,5 @@
 """Reads a target's holds (pins, marks and damage), and the releases by which users cleared them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -81,7 +79,7 @@ def read_hold(store: Readable, name: AttestationName) -> Hold:
         try:
             body = read_small(store, attestation_key(*name), MAX_ATTESTATION_BYTES)
             pin = decode_json(body, Pin)
-        except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, ObjectArchivedError):
+        except msgspec.MsgspecError, UnicodeDecodeError, RecursionError, ObjectArchivedError:
             pin = Pin(reason=_UNREADABLE_REASON)
         kind = HoldKind.PINNED
         return Hold(
@@ -98,7 +96,7 @@ def read_break_mark(store: Readable, name: AttestationName) -> Mark | None:
         if name.kind == AttestationKind.FORKED:
             return read_attestation(store, name, ForkedBackup).predicate
         return read_attestation(store, name, ShrunkBackup).predicate
-    except (VerificationError, ObjectArchivedError):
+    except VerificationError, ObjectArchivedError:
         return None
 
 
@@ -141,7 +139,7 @@ def describe_loss(store: Readable, backups: Iterable[StoredBackup]) -> str:
 def _read_damage_hold(store: Readable, name: AttestationName) -> Hold:
     try:
         damaged = read_attestation(store, name, DamagedBackup).predicate
-    except (VerificationError, ObjectArchivedError):
+    except VerificationError, ObjectArchivedError:
         return Hold(kind=HoldKind.DAMAGED, backup=name.backup, reason=_UNREADABLE_REASON)
     return Hold(kind=HoldKind.DAMAGED, backup=name.backup, time=damaged.found, reason=damaged.message)
 
@@ -266,7 +264,7 @@ def read_acceptances(store: Readable, prefix: str, trusted: Sequence[PublicKey])
     for name in parse_attestation_keys(keys, {AttestationKind.ACCEPTED}):
         try:
             released = read_attestation(store, name, ReleasedBackup, trusted).predicate
-        except (VerificationError, ObjectNotFoundError, ObjectArchivedError):
+        except VerificationError, ObjectNotFoundError, ObjectArchivedError:
             continue  # the hold stays, and each copy warns of it
         for mark in releasable_marks(name, released):
             if not marks_still_stored(store, [mark]):

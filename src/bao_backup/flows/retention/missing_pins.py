@@ -4,8 +4,6 @@ Times come from receipts. A key has only the slot, and a slot that was missed du
 after the recovery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple
@@ -145,7 +143,7 @@ def _read_fallback_streams(
             continue
         try:
             receipt = read_receipt(first.target.store, first.backup.key)
-        except (StorageError, VerificationError):
+        except StorageError, VerificationError:
             doubtful.append(name)
             continue
         streamed = receipt.taken or first.backup.taken

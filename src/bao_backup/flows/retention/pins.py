@@ -7,8 +7,6 @@ A snapshot is exempted after the objects that must stay with it, and loses its e
 tag alone shows whether an exemption is complete.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime

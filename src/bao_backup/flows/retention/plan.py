@@ -3,8 +3,6 @@
 It also has the checks around a prune: that the clocks agree before, and that a deleted object is gone after.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -280,7 +278,7 @@ def check_deleted(store: Store, key: str) -> None:
     """
     try:
         store.head(key)
-    except (ObjectNotFoundError, StorageDeniedError):
+    except ObjectNotFoundError, StorageDeniedError:
         return
     raise StorageError(
         f"delete {store.location}/{key}",

@@ -5,8 +5,6 @@ Afterwards, orphaned attestations are deleted. They remain if the store refuses 
 arrives too late.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from contextlib import suppress

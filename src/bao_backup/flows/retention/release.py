@@ -5,8 +5,6 @@ A release writes an attestation with the user and the reason, and deletes the ma
 functions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -124,7 +122,7 @@ def _attest_release(
     """Write the `accepted` or `unpinned` attestation of a release, under a key that is still free."""
     try:
         sha256 = read_receipt(store, backup.key).sha256
-    except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+    except ObjectNotFoundError, ObjectArchivedError, VerificationError:
         sha256 = ""  # a hold outlasts the loss of the receipt
     # Keys have a resolution of one second, so avoid those of earlier releases.
     used_times = {name.moment for name in parse_attestation_keys(backup.attestations, {kind})}

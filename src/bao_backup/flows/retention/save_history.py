@@ -1,7 +1,5 @@
 """Saves the receipts and attestations of pruned backups in the history, and deletes expired records."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 

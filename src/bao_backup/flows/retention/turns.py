@@ -1,7 +1,5 @@
 """Stops retention from taking the wrong cluster for its own: one of several that take turns, or a typo."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from bao_backup.core.catalog.backups import StoredBackup
@@ -78,7 +76,7 @@ def _read_cluster_ids(
         stop.raise_if_cancelled()
         try:
             receipt = read_receipt(store, key)
-        except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+        except ObjectNotFoundError, ObjectArchivedError, VerificationError:
             return ""  # waiting would not make these readable, and retention does not count them
         except StorageError as error:
             why = f"the receipt of {key} cannot be read, so nothing was deleted: {error.why}"

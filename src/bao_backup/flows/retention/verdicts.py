@@ -1,7 +1,5 @@
 """Tells somebody who deletes backups by hand whether the retention policy would keep them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from functools import cache

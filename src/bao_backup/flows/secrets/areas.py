@@ -1,7 +1,5 @@
 """Summarizes the records of a backup that are not items: its audit devices and areas."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -142,7 +140,7 @@ class AreaReader:
         """Add the devices in an audit table. Return whether the table could be parsed."""
         try:
             devices = msgspec.json.decode(plaintext, type=_AuditTable).entries or []
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             self.audit_table_unreadable = True
             return False
         self.audit_devices |= {(namespace, _AUDIT_AREA.path + device.path): device for device in devices}

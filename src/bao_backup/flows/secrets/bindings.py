@@ -1,7 +1,5 @@
 """Reads the records of a backup that refer to its mounts: identities, MFA rules, templates and quotas."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator

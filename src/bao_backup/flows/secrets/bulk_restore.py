@@ -4,13 +4,10 @@ Items are streamed through a thread pool, in bounded memory and as fast as the s
 no state: after any interruption, the next plan contains what is left to do.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from itertools import groupby, islice
-from typing import TypeVar
 
 import msgspec
 
@@ -52,9 +49,6 @@ _UNKNOWN_FIELDS_WARNING = (
     f"fields that this version does not support are not restored (see the notes in the plan); {UPGRADE_HINT}"
 )
 _OVERWRITE_HINT = "to restore the backup's value, give its own path with --overwrite"
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 
 class _Row(msgspec.Struct, array_like=True):
@@ -404,7 +398,7 @@ def create_backoff(context: RunContext) -> Callable[[float, str], None]:
     return back_off
 
 
-def run_in_parallel(
+def run_in_parallel[T, R](
     work: Callable[[T], R], tasks: Iterable[T], on_result: Callable[[T, R], None], cancellation: Cancellation
 ) -> None:
     """Run `work` on each task in a thread pool. The calling thread passes results to `on_result` in order.

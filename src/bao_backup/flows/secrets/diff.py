@@ -1,7 +1,5 @@
 """Compares the secrets of two stored backups by reading both in step, in storage path order."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections import Counter

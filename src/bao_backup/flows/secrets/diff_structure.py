@@ -1,7 +1,5 @@
 """Compares the structure of two backups: namespaces, mounts, audit devices and areas."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from enum import StrEnum
 from typing import Any, NamedTuple

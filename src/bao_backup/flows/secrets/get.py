@@ -4,8 +4,6 @@ Only mounts, namespaces and names are kept in memory. Anything else takes anothe
 stops as early as it can.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from typing import Any

@@ -1,7 +1,5 @@
 """Searches a cluster's backups for when the secrets below a path appeared, changed and vanished."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Also warns about the other contents of a namespace, which `secrets restore` does not restore.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Lists the secrets of engines in a stored backup by name, in bounded memory, with their current values."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Reads the tokens and AppRole secret IDs of a stored backup. It keeps only a digest of each token."""
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Callable
@@ -108,7 +106,7 @@ class _LoginReader:
             return
         try:
             add(plaintext)
-        except (ValueError, RecursionError):
+        except ValueError, RecursionError:
             self._backup.gaps.unknown += 1
 
     def _find_handler(self, path: bytes) -> Callable[[bytes], None] | None:

@@ -4,8 +4,6 @@ An engine is identified by its storage folder. So it is tracked when it moves, a
 engine at its old path.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Mapping
 from itertools import takewhile

@@ -3,8 +3,6 @@
 Background threads only read from the store. Prompts, failovers and marks stay in the caller's thread.
 """
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future
@@ -12,7 +10,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import takewhile
-from typing import TypeVar
 
 from bao_backup.core.attestations.opened import KeyCheck
 from bao_backup.core.attestations.statement import PublicKey
@@ -34,8 +31,6 @@ from bao_backup.flows.storage.read import check_against_receipt, needs_identity,
 from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
 from bao_backup.flows.transfer.age import StreamMeter
 from bao_backup.flows.verify.source import SnapshotSource, find_receipt, open_source
-
-T = TypeVar("T")
 
 
 @dataclass
@@ -85,7 +80,7 @@ class SeriesReader:
             with _record_error(backup):
                 self._with_failover(backup, first, lambda _source: None)
 
-    def read(
+    def read[T](
         self, backups: Iterable[SeriesBackup], work: Callable[[SeriesBackup, SnapshotSource, Keyrings], T]
     ) -> Iterator[tuple[SeriesBackup, T | None]]:
         """Unseal each backup, and yield it with the result of `work`, or with None if it got an error.
@@ -108,7 +103,7 @@ class SeriesReader:
                 fetched.result().clear()  # the traceback of a failover's error still refers to the source
             yield backup, result
 
-    def _with_failover(
+    def _with_failover[T](
         self, backup: SeriesBackup, first: Callable[[], SnapshotSource], work: Callable[[SnapshotSource], T]
     ) -> T:
         """Call `work` with the current copy, which `first` opens, and then with others until it succeeds."""

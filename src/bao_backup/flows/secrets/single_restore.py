@@ -1,7 +1,5 @@
 """Restores one secret or policy, whatever value the server has under its name."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ The excess goes into anonymous temporary files, encrypted with keys that exist o
 closed when its object is freed. Everything here raises InternalError if the disk fails.
 """
 
-from __future__ import annotations
-
 import heapq
 import os
 import tempfile
@@ -13,7 +11,6 @@ import weakref
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from operator import itemgetter
-from typing import Generic, TypeVar
 
 import msgspec
 
@@ -30,7 +27,6 @@ _BLOCK_BYTES = 32 << 10
 _FAN_IN = 32
 
 Pair = tuple[bytes, bytes]
-T = TypeVar("T")
 _KEY = itemgetter(0)
 _PAIRS_DECODER = msgspec.msgpack.Decoder(list[Pair])
 
@@ -92,7 +88,7 @@ class Spill:
         return map(itemgetter(1), self._pairs)
 
 
-class Repeatable(Generic[T]):
+class Repeatable[T]:
     """An iterable that calls a function for each iteration."""
 
     def __init__(self, items: Callable[[], Iterable[T]]) -> None:

@@ -1,7 +1,5 @@
 """Enables the temporary settings of mounts before the writes that need them, and reverts them afterwards."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass

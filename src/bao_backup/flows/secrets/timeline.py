@@ -1,7 +1,5 @@
 """Turns the contents of a path in successive backups into a list of changes, in bounded memory."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from heapq import merge
 from itertools import groupby

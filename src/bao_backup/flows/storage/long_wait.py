@@ -1,7 +1,5 @@
 """Reports what a command is waiting for, once the wait is long enough to look like a hang."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

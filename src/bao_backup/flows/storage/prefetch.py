@@ -1,22 +1,16 @@
 """Sends the store requests for the next few items in the background, while the caller works on one."""
 
-from __future__ import annotations
-
 import traceback
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from functools import partial
-from typing import TypeVar
 
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.cancellation import MAX_SLEEP_SECONDS, Cancellation
 from bao_backup.flows.storage.read import CONCURRENCY
 from bao_backup.host.blocking import BackgroundCall
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 #: The number of calls at a time. Each also spends time on checking its response, so it takes a few more of
 #: them to keep `CONCURRENCY` requests in flight.
@@ -27,7 +21,7 @@ MAX_PREFETCHED_BYTES = 16 * MIB
 MAX_PREFETCHED_ITEMS = 3 * MAX_CALLS
 
 
-def prefetch(
+def prefetch[T, R](
     fetch: Callable[[T], R],
     items: Iterable[T],
     cancellation: Cancellation,
@@ -81,7 +75,7 @@ def is_transient(error: BaseException | None) -> bool:
     return isinstance(error, StorageError) and error.transient
 
 
-def _start(work: Callable[[], R]) -> Future[R]:
+def _start[R](work: Callable[[], R]) -> Future[R]:
     """Start `work` in the background. Unlike a pool's thread, it cannot keep the process from exiting."""
     call = Future[R]()
 

@@ -1,7 +1,5 @@
 """Adapts a run's target for the commands that the run prints."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from bao_backup.core.documents.target import Target

@@ -3,11 +3,9 @@
 `map_concurrently` runs such requests for many keys in a thread pool.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from bao_backup.core.catalog.names import is_encrypted, receipt_key
 from bao_backup.core.catalog.receipt import (
@@ -26,7 +24,6 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.age import AGE_MAGIC, StreamMeter, decrypt
 
-T = TypeVar("T")
 #: The maximum number of requests in flight.
 CONCURRENCY = 8
 
@@ -154,7 +151,7 @@ def check_against_receipt(receipt: Receipt, contents: Contents | Fingerprint) ->
         raise StoredDiffersError(doing, "the SHA-256 does not match the receipt")
 
 
-def map_concurrently(function: Callable[[str], T], keys: Sequence[str]) -> dict[str, T]:
+def map_concurrently[T](function: Callable[[str], T], keys: Sequence[str]) -> dict[str, T]:
     """Call `function` for each key in a thread pool, and return the results by key."""
     if len(keys) < 2:
         return {key: function(key) for key in keys}
@@ -165,6 +162,6 @@ def map_concurrently(function: Callable[[str], T], keys: Sequence[str]) -> dict[
         return dict(zip(keys, pool.map(function, keys), strict=True))
 
 
-def find_concurrently(check: Callable[[str], T | None], keys: Sequence[str]) -> dict[str, T]:
+def find_concurrently[T](check: Callable[[str], T | None], keys: Sequence[str]) -> dict[str, T]:
     """Call `check` for each key in a thread pool, and return what it found by key. None means nothing."""
     return {key: found for key, found in map_concurrently(check, keys).items() if found is not None}

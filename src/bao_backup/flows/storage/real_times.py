@@ -1,7 +1,5 @@
 """Finds out when late backups were really taken. A key has only the slot, and a run may be hours late."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
@@ -23,7 +21,7 @@ def read_backup_time(store: Readable, key: str, default: datetime) -> datetime:
     """Return when a backup was taken according to its receipt, or `default` if that is unavailable."""
     try:
         return read_receipt(store, key).taken or default
-    except (StorageError, VerificationError):
+    except StorageError, VerificationError:
         return default
 
 

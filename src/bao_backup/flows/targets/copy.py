@@ -1,7 +1,5 @@
 """Copies backups to another store under the same keys, where they count and verify like the originals."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
@@ -446,7 +444,7 @@ class CopyFlow:
         """
         try:
             check_against_receipt(receipt, read_fingerprint(self._destination, stored, self._context))
-        except (ObjectNotFoundError, VerificationError):
+        except ObjectNotFoundError, VerificationError:
             return False
         copy = SnapshotSource(self._destination, stored, self._context, receipt)
         if damaged := clear_damage(copy, *CORRUPTION_ERRORS, *ruled_out):

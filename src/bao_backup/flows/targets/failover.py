@@ -3,11 +3,9 @@
 A reader may find damage only at the last byte, so the whole work is repeated with the next copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.receipt import Receipt
@@ -20,8 +18,6 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.targets.listings import ListedTarget
 from bao_backup.flows.verify.reader import verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource, find_object, open_source
-
-T = TypeVar("T")
 
 _REPAIRABLE_ERRORS = (ArchiveError, StoredDiffersError, ObjectNotFoundError)
 
@@ -147,7 +143,7 @@ class FailoverCopies:
         raise type(first)(first.doing, first.why, hint=hint, details=first.details) from error
 
 
-def read_with_failover(backups: Sequence[FailoverCopies], work: Callable[[], T]) -> T:
+def read_with_failover[T](backups: Sequence[FailoverCopies], work: Callable[[], T]) -> T:
     """Call `work`, and return its result. If a copy that it opened fails, retry with the next copy.
 
     `work` opens the copies with `FailoverCopies.open`, and may add to `backups`. It must be safe to repeat.

@@ -1,7 +1,5 @@
 """Lists a cluster's targets concurrently, and waits only for those that a lookup needs."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager

@@ -5,8 +5,6 @@ the fallbacks, decide what it is. Any other target serves only as a failover for
 a digest that an authoritative target confirms.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, suppress
 from datetime import datetime

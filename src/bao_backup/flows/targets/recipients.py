@@ -6,8 +6,6 @@ encrypt. Anyone with write access can forge a receipt, so its recipients count o
 identity for one of them.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -70,7 +68,7 @@ def recipient_warnings(
             return read_receipt(store, key).recipients
         except ObjectNotFoundError:
             return None  # retention has deleted it since the LIST
-        except (StorageError, VerificationError):
+        except StorageError, VerificationError:
             return ()
 
     recipients_by_key: dict[str, tuple[str, ...] | None] = {}

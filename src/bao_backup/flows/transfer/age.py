@@ -1,7 +1,5 @@
 """Encrypts and decrypts streams in the age format, in constant memory."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import re
@@ -91,7 +89,7 @@ def encrypt_snapshot(snapshot: VerifiedStream, recipients: tuple[str, ...]) -> V
         yield EncryptedContents(**asdict(contents[0]), stored=meter.fingerprint, recipients=recipients)
 
 
-def encrypt(chunks: Iterable[bytes], recipients: Sequence[str]) -> Generator[bytes, None, None]:
+def encrypt(chunks: Iterable[bytes], recipients: Sequence[str]) -> Generator[bytes]:
     """Encrypt chunks into an age stream. Errors raised by `chunks` propagate unchanged."""
     import pyrage  # noqa: PLC0415 - most runs start without it
 
@@ -105,7 +103,7 @@ def encrypt(chunks: Iterable[bytes], recipients: Sequence[str]) -> Generator[byt
     return _stream_through(lambda pipe: pyrage.encrypt_io(pipe, pipe, keys), chunks, translate_error)
 
 
-def decrypt(chunks: Iterable[bytes], identities: Sequence[object], name: str) -> Generator[bytes, None, None]:
+def decrypt(chunks: Iterable[bytes], identities: Sequence[object], name: str) -> Generator[bytes]:
     """Decrypt the chunks of an age file. The plaintext is complete only if the generator ends normally.
 
     `identities` hold the private keys, and `name` identifies the file in errors. Raises IdentityError if no
@@ -234,7 +232,7 @@ def _stream_through(
     work: Callable[[Any], object],
     chunks: Iterable[bytes],
     translate_error: Callable[[BaseException], Exception],
-) -> Generator[bytes, None, None]:
+) -> Generator[bytes]:
     """Run a file-to-file pyrage call in a thread, feeding it `chunks` and yielding its output.
 
     The chunks are read in the caller's thread, so that pyrage never sees or wraps their errors.

@@ -3,8 +3,6 @@
 `ChunkQueue` is the bounded queue that `read_ahead` and `BackgroundDigest` are built on.
 """
 
-from __future__ import annotations
-
 import hashlib
 import threading
 from collections import deque
@@ -55,7 +53,7 @@ class ChunkQueue:
             self._is_accepting = False
             self._changed.notify_all()
 
-    def chunks(self, check: Callable[[], None] = _no_op) -> Generator[bytes, None, None]:
+    def chunks(self, check: Callable[[], None] = _no_op) -> Generator[bytes]:
         """Yield chunks until the stream ends. Raises the error that was passed to `end`.
 
         `check` is called periodically while waiting, and can raise to abort the wait.
@@ -73,9 +71,7 @@ class ChunkQueue:
             yield chunk
 
 
-def read_ahead(
-    source: Generator[bytes, None, None], cancellation: Cancellation
-) -> Generator[bytes, None, None]:
+def read_ahead(source: Generator[bytes], cancellation: Cancellation) -> Generator[bytes]:
     """Yield the chunks of `source`, while a background thread reads the next ones.
 
     Errors of `source` are raised in the caller's thread. A cancellation takes effect even while the source is

@@ -1,19 +1,14 @@
 """A store wrapper that times out early, so that a fallback target can take the backup."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageError, StorageUnreachableError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.host.blocking import BackgroundCall
 from bao_backup.ports import Store
-
-T = TypeVar("T")
-S = TypeVar("S")
 
 #: Seconds added to the target's request timeout.
 TIMEOUT_MARGIN = 45.0
@@ -29,7 +24,7 @@ def open_fail_fast_store(
     return cast("Store", _FailFastStore(open_store, target.request_timeout_seconds + margin))
 
 
-def with_own_timeout(store: S, seconds: float) -> S:
+def with_own_timeout[S](store: S, seconds: float) -> S:
     """Wrap `store` for optional work, which gives up after `seconds` of stalls and failures.
 
     That time does not count against the timeout of a fail-fast `store`. Its wrapper is bypassed, since an
@@ -95,7 +90,7 @@ class _FailFastStore:
 
         yield from self._call_with_timeout(gather)
 
-    def _call_with_timeout(self, work: Callable[[Any], T]) -> T:
+    def _call_with_timeout[T](self, work: Callable[[Any], T]) -> T:
         """Run `work` in a thread and return its result, unless the time budget runs out first.
 
         `work` receives a one-item list. It sets the item to the time of its last progress, or to None while

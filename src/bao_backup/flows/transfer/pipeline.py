@@ -5,8 +5,6 @@ decompression, hashing, requests) release the GIL. The source is never read insi
 itself call the store, whose library may not be re-entrant.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Generator, Iterator
 
@@ -27,7 +25,7 @@ ABORT_GRACE_SECONDS = 10.0
 MAX_UPLOAD_ATTEMPTS = 3
 
 #: Yields chunks, and finally their verified `Contents`.
-VerifiedStream = Generator[bytes | Contents, None, None]
+VerifiedStream = Generator[bytes | Contents]
 #: Waits until this number of bytes may be sent.
 Throttle = Callable[[int], None]
 

@@ -1,7 +1,5 @@
 """Writes snapshots into a target. Backups, safety backups, copies and resealed copies all pass here."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -1,10 +1,8 @@
 """Writes, reads and clears `damaged` marks, which make `latest`, retention and `report` skip a backup."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
-from typing import TypeVar, cast
+from typing import cast
 
 from bao_backup import __version__
 from bao_backup.core import shell
@@ -34,8 +32,6 @@ from bao_backup.flows.retention.pins import delete_mark, exempt_if_pinned
 from bao_backup.flows.verify.source import SnapshotSource, may_record
 from bao_backup.ports import Store
 
-E = TypeVar("E", bound=VerificationError)
-
 #: The damage that any full read detects. Other damage needs the keys or a server, so `verify` cannot clear
 #: it.
 CORRUPTION_ERRORS = (ArchiveError, ArchiveTruncatedError, StoredDiffersError)
@@ -43,7 +39,7 @@ CORRUPTION_ERRORS = (ArchiveError, ArchiveTruncatedError, StoredDiffersError)
 FOREIGN_FOLDER = "this may be the OpenBao operator's folder"
 
 
-def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
+def record_damage[E: VerificationError](source: SnapshotSource, error: E, reason: str = "") -> E:
     """Mark the backup as damaged, and return `error` with a hint that says whether the marking worked.
 
     The caller must be sure that the backup itself is at fault, and not the transfer. That is so for an error
@@ -84,7 +80,7 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
     return _extend_hint(error, outcome)
 
 
-def _extend_hint(error: E, outcome: str) -> E:
+def _extend_hint[E: VerificationError](error: E, outcome: str) -> E:
     return type(error)(error.doing, error.why, hint=f"{error.hint}; {outcome}", details=error.details)
 
 

@@ -5,8 +5,6 @@ same bytes. Otherwise the backup counts as not checked. An encrypted backup is d
 identities of the context.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import deque
 from collections.abc import Callable, Generator, Iterable, Iterator
@@ -54,7 +52,7 @@ _DAMAGED_FILE_HINT = "do not restore this file; get a complete one from the down
 
 def read_chunks(
     source: SnapshotSource, reader: ArchiveReader | None = None, *, max_chunk_bytes: int = 0
-) -> Generator[bytes, None, None]:
+) -> Generator[bytes]:
     """Yield the chunks of a snapshot. It is verified only once the generator ends without an error.
 
     Args:
@@ -96,7 +94,7 @@ def read_contents(source: SnapshotSource, reader: ArchiveReader | None = None) -
     return reader.finish()
 
 
-def read_ciphertext(source: SnapshotSource) -> Generator[bytes, None, None]:
+def read_ciphertext(source: SnapshotSource) -> Generator[bytes]:
     """Yield an encrypted backup as it is stored, and compare it with its receipt at the end.
 
     It needs no key. Raises like `read_chunks`.

@@ -1,7 +1,5 @@
 """Runs a scrub: verifies the stored backups that are due, and records when each was verified."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -114,7 +112,7 @@ def trusted_verification_times(
                 name = AttestationName(key, AttestationKind.VERIFIED, moment)
                 if moment <= now and read_attestation(store, name, VerifiedPredicate, trusted):
                     return moment
-            except (VerificationError, ObjectNotFoundError, ObjectArchivedError):
+            except VerificationError, ObjectNotFoundError, ObjectArchivedError:
                 continue
         return None
 

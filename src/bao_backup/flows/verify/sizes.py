@@ -1,7 +1,5 @@
 """Compares the sizes of stored backups with their receipts. It reads no snapshot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from bao_backup.core.catalog.backups import StoredBackup
@@ -16,7 +14,7 @@ def find_wrong_sizes(store: Readable, backups: Iterable[StoredBackup]) -> list[s
     for backup in backups:
         try:
             size = read_receipt(store, backup.key).size
-        except (ObjectNotFoundError, ObjectArchivedError, ReceiptVersionError):
+        except ObjectNotFoundError, ObjectArchivedError, ReceiptVersionError:
             continue  # deleted by retention since the listing, or impossible to check
         except VerificationError as error:
             problems.append(f"{backup.key} is not usable: {error.why}")

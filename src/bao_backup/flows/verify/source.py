@@ -1,7 +1,5 @@
 """A snapshot in a store or a file, with what is needed to verify it and to record damage."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Keeps `secrets restore` from writing what no trusted key has signed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

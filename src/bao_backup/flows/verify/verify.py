@@ -4,8 +4,6 @@ The result is stored next to the backup as a `verified` or `damaged` attestation
 count as good until a later verification succeeds. In what may be another tool's folder, nothing is stored.
 """
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress

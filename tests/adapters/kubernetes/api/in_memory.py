@@ -3,15 +3,13 @@
 It has no schema validation, admission or watch. `tests/cluster` covers those with a real API server.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from itertools import count
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 from aiohttp import web
@@ -23,7 +21,6 @@ from bao_backup.adapters.kubernetes.api.client import Kind, KubernetesApi, resou
 from bao_backup.adapters.kubernetes.api.connection import open_client
 
 Json = dict[str, Any]
-T = TypeVar("T")
 Answer = tuple[int, Json]
 #: May return a response in place of the server's. If it returns None, the server handles the request.
 FaultHook = Callable[[ApiRequest], Awaitable[Answer | None]]
@@ -183,7 +180,7 @@ async def served(handle: Callable[[web.BaseRequest], Awaitable[web.StreamRespons
         await runner.cleanup()
 
 
-def with_api(server: ApiInMemory, work: Callable[[KubernetesApi], Coroutine[Any, Any, T]]) -> T:
+def with_api[T](server: ApiInMemory, work: Callable[[KubernetesApi], Coroutine[Any, Any, T]]) -> T:
     """Run `work` with a client of the server, and return its result."""
 
     async def whole() -> T:

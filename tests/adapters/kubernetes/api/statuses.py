@@ -1,20 +1,15 @@
 """Arbitrary statuses, locks and JSON values, for property tests."""
 
-from __future__ import annotations
-
 import types
 import typing
 from datetime import UTC, datetime
 from enum import Enum
-from typing import Any, TypeVar, Union
+from typing import Any, Union
 
 import msgspec
 from hypothesis import strategies as st
 
 from bao_backup.core.documents.status import BackupStatus, OperationLock
-
-T = TypeVar("T")
-S = TypeVar("S", bound=msgspec.Struct)
 
 #: Times as the program computes them: in UTC, with microseconds.
 moments = st.datetimes(datetime(1970, 1, 1), datetime(2200, 1, 1), timezones=st.just(UTC))  # noqa: DTZ001 - UTC is set
@@ -49,7 +44,7 @@ def _values(kind: Any) -> st.SearchStrategy[Any]:
     return _PLAIN[kind]
 
 
-def _structs(kind: type[S]) -> st.SearchStrategy[S]:
+def _structs[S: msgspec.Struct](kind: type[S]) -> st.SearchStrategy[S]:
     """Return a strategy for a struct in which each field has an arbitrary value or its default."""
     fields = {}
     for field in msgspec.structs.fields(kind):
@@ -66,7 +61,7 @@ statuses: st.SearchStrategy[BackupStatus] = _structs(BackupStatus)
 locks: st.SearchStrategy[OperationLock] = _structs(OperationLock)
 
 
-def to_the_second(value: T) -> T:
+def to_the_second[T](value: T) -> T:
     """Return the value with all times truncated to the second."""
     if isinstance(value, datetime):
         return value.replace(microsecond=0)

@@ -1,7 +1,5 @@
 """The requests to the Kubernetes API, and the error type for each failure."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """How the API server is found, and which parts of a user's environment are used."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from base64 import urlsafe_b64encode

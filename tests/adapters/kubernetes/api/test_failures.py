@@ -1,7 +1,5 @@
 """Calls to the Kubernetes API that get no response, or an unusable one."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import sys

@@ -1,7 +1,5 @@
 """Merge patches set an object's status to the desired one, and change nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta, timezone
 from typing import Any

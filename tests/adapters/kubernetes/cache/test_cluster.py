@@ -1,7 +1,5 @@
 """Reading a cluster's document, status and lock from API objects, valid or not."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Documents of both API groups: which are listed, and which takes effect if two have the same name."""
 
-from __future__ import annotations
-
 import pytest
 from tests.adapters.kubernetes.api.in_memory import ApiInMemory, with_api
 from tests.adapters.kubernetes.cache.updates import ObservedCache

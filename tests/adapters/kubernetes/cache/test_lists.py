@@ -1,7 +1,5 @@
 """Relisting refreshes the cache while events arrive, and removes deleted objects."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any
 

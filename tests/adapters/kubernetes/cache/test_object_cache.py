@@ -1,7 +1,5 @@
 """The cache has the newest objects, in whatever order their events arrive."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

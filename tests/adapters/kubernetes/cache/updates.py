@@ -1,7 +1,5 @@
 """Sample objects for the cache, and a cache that records the changes it reports."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bao_backup.adapters.kubernetes.api.objects import (

@@ -1,7 +1,5 @@
 """The CRDs are up to date, compatible with the OpenBao operator's, and no stricter than the parser."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping
 from copy import deepcopy
@@ -201,7 +199,7 @@ def test_a_cluster_parses_the_same_after_the_api_server_fills_in_defaults(
 ) -> None:
     try:
         written = document({path: value for each in changes for path, value in each.items()})
-    except (KeyError, TypeError, AttributeError):
+    except KeyError, TypeError, AttributeError:
         assume(False)
     assume(not problems_of(written))
     stored = with_defaults(CLUSTER_SCHEMA, written)
@@ -291,7 +289,7 @@ def test_the_crd_patterns_of_a_field_accept_each_text_that_its_parser_accepts(
     assume(text)
     try:
         rule.check(text)
-    except (ConfigurationError, ValueError):
+    except ConfigurationError, ValueError:
         return
     assert rule.matches(text)
 

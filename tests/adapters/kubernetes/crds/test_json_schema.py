@@ -1,7 +1,5 @@
 """The JSON Schema for editors, checked against the example documents."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The CRD's schedule pattern refuses out-of-range values, and nothing that the parser accepts."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 

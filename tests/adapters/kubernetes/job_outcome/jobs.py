@@ -3,8 +3,6 @@
 Recordings from a real node are in `tests/data/jobs`.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Jobs recorded on a real Kubernetes 1.36 (`tests/data/jobs`), and the expected outcome of each case."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """A Job whose Pod can never start is terminated with the reason. One whose Pod may still start is not."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

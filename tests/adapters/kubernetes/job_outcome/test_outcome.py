@@ -1,7 +1,5 @@
 """A run's outcome is derived from its Job, Pods and Events, with a helpful message."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Each Job failure reason is documented, and Kubernetes' messages are explained and sanitized."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

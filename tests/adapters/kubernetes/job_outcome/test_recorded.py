@@ -1,7 +1,5 @@
 """Jobs recorded on a real Kubernetes 1.36 have the expected outcomes."""
 
-from __future__ import annotations
-
 import pytest
 from tests.adapters.kubernetes.job_outcome.recorded import EXPECTED, cases, recorded
 from tests.adapters.kubernetes.job_outcome.verdicts import check

@@ -1,7 +1,5 @@
 """The outcome of a restore's Job. If it may have begun, and left no result, the outcome is unknown."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

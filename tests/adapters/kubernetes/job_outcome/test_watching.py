@@ -1,7 +1,5 @@
 """When a Job's Pods need to be read, and when a Job hangs because Kubernetes would wait for ever."""
 
-from __future__ import annotations
-
 import pytest
 from tests.adapters.kubernetes.job_outcome.jobs import (
     Json,

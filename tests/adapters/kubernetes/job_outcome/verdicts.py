@@ -1,7 +1,5 @@
 """Compares the outcomes of Jobs with the expected ones, for recordings and for a real cluster."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """A check's Job is like a backup's, but with a different command and different labels."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

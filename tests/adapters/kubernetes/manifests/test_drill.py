@@ -1,7 +1,5 @@
 """A drill's Job is like a backup's, but has a server program and may create a network namespace."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.adapters.kubernetes.manifests.expected import drill_job

@@ -1,7 +1,5 @@
 """The objects built from sample documents match the reviewed files."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The names, labels and annotations of a run's objects are valid, ours, and deterministic."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

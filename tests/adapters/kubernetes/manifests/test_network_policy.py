@@ -1,7 +1,5 @@
 """The NetworkPolicy of runs allows only the connections that the document needs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

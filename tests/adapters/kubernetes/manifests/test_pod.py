@@ -1,7 +1,5 @@
 """The pod of a run is restricted, and has exactly what it needs."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

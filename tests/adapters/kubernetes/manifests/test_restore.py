@@ -1,7 +1,5 @@
 """The objects of restores match the reviewed files, and are separate from those of backups."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

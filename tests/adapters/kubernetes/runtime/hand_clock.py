@@ -1,7 +1,5 @@
 """A fake clock that tests advance by hand."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 

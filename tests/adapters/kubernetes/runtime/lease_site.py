@@ -1,7 +1,5 @@
 """An in-memory API with one Lease, and replicas that compete for it and share a clock."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """An in-memory API with one cluster, and a Kubernetes runtime that has listed it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Any

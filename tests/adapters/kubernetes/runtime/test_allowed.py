@@ -1,7 +1,5 @@
 """Documents that ask for more than the installer allows are reported, and get no objects."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

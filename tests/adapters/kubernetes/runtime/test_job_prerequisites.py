@@ -3,8 +3,6 @@
 Objects that belong to others are left unchanged.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Backup runs on Kubernetes from start to deletion, with injected faults."""
 
-from __future__ import annotations
-
 import pytest
 from tests.adapters.kubernetes.api.in_memory import Answer
 from tests.adapters.kubernetes.job_outcome.jobs import KEY, at, complete_job, message, pod, result, terminated

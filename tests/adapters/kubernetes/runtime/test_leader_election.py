@@ -1,7 +1,5 @@
 """Only one of several replicas leads, whatever happens to their requests and clocks."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 

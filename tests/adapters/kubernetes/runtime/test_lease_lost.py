@@ -1,7 +1,5 @@
 """A replica notices in time that it has lost the Lease, and releases the Lease when it stops."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable

@@ -1,7 +1,5 @@
 """The Kubernetes runtime for restores, with faults injected between it and the API server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """The Kubernetes runtime for backups, with faults injected between it and the API server."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """With a CRD that prunes the status, saved state and triggers survive refusals by policies and Roles."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace as changed_request
 

@@ -1,7 +1,5 @@
 """Jobs that get no watch events are polled, with no more requests than necessary."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """How the Azure account, endpoint and identity are chosen from settings, credentials and environment."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 Locks are checked against a stand-in, because Azurite does not support them.
 """
 
-from __future__ import annotations
-
 import locale
 import subprocess
 from collections.abc import Callable

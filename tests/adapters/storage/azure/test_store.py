@@ -1,7 +1,5 @@
 """Authentication, refusals and transient faults of the Azure store, checked against Azurite."""
 
-from __future__ import annotations
-
 import base64
 import time
 from collections.abc import Callable, Iterator, Mapping

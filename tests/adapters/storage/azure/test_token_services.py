@@ -1,7 +1,5 @@
 """Requests to Azure's token services, and how their responses are interpreted."""
 
-from __future__ import annotations
-
 import json
 import os
 import time

@@ -1,7 +1,5 @@
 """Environment variables that the library would read for Azure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """If credentials in a Secret are replaced, an open store uses the new ones."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable, Iterator, Mapping

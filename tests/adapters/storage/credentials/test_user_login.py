@@ -1,7 +1,5 @@
 """A user's own cloud logins (AWS profile, gcloud), read by the vendors' libraries."""
 
-from __future__ import annotations
-
 import json
 import os
 import ssl

@@ -1,7 +1,5 @@
 """When a user's own cloud login is chosen. The choice depends only on variables and files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A server that gives the same response to every request, and a table of the store's operations."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Mapping
 from dataclasses import replace

@@ -7,8 +7,6 @@ and error codes" for JSON and for XML; Azure Storage REST API Reference, "Blob s
 Entra, "Authentication and authorization error codes"; RFC 6749 and 8693.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The real adapters turn each documented error response of a store into the expected error."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Iterator, Mapping

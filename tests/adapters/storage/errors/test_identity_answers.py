@@ -1,7 +1,5 @@
 """Each documented error response of an identity service becomes the expected error."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace

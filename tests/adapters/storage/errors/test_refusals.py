@@ -1,7 +1,5 @@
 """When a real server refuses, the error names the wrong key, missing bucket or missing permission."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping
 

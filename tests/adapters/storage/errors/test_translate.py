@@ -1,7 +1,5 @@
 """Translation of the storage library's errors, and the checks of endpoints, credentials and redirects."""
 
-from __future__ import annotations
-
 import inspect
 import time
 from collections.abc import Callable, Iterator

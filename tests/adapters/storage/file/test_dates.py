@@ -1,7 +1,5 @@
 """Files with extreme modification times."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

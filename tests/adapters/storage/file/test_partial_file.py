@@ -1,7 +1,5 @@
 """Partial files, when other programs or a broken disk interfere between two steps."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """Details of the folder store: fsync, links, permissions and full disks."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -1,7 +1,5 @@
 """The subject tokens of external accounts: files, services, and an AWS identity."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A permanent pin sets a temporary hold on Google Cloud Storage. fake-gcs-server has no holds."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 

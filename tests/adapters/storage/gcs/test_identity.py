@@ -1,7 +1,5 @@
 """The choice of an identity for Google Cloud Storage, and the requests to token services."""
 
-from __future__ import annotations
-
 import base64
 import json
 import time

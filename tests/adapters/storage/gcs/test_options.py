@@ -1,7 +1,5 @@
 """Options of a target on Google Cloud Storage are sent with each upload."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The Google Cloud Storage adapter: authentication, refusals and interrupted reads."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Resumable uploads to Google Cloud Storage, against a stand-in of its protocol that injects faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

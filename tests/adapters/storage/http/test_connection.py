@@ -3,8 +3,6 @@
 The `.invalid` hosts here can only be reached through the proxy, so a request that bypasses it fails.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import NamedTuple
 

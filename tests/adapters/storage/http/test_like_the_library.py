@@ -1,7 +1,5 @@
 """Our own HTTP requests work in the same environments as those of the storage library."""
 
-from __future__ import annotations
-
 import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization

@@ -1,7 +1,5 @@
 """How often and how long requests are retried, on a clock that only the test moves."""
 
-from __future__ import annotations
-
 import pytest
 
 from bao_backup.adapters.storage.http.connection import call_with_retries, retry_options

@@ -1,7 +1,5 @@
 """Every store lists thousands of objects in pages: each once, in order, and completely."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 The server's host name does not resolve, so a proxy forwards each connection to the server unchanged.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from itertools import count

@@ -1,7 +1,5 @@
 """The life cycle of a backup, behind a proxy that enforces rules of Amazon S3 that MinIO does not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Temporary S3 keys are cached and renewed before they expire, also when a renewal fails."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 

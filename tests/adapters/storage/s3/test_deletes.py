@@ -1,7 +1,5 @@
 """Bulk deletes on S3 and compatible stores, and their failures."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The adapter copes with unusual responses of S3-compatible stores, imitated by a scripted server."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Endpoints that are built from botocore's data match botocore's own."""
 
-from __future__ import annotations
-
 import pytest
 from botocore.loaders import Loader
 from tests.harness.proxies.forward_proxy import ForwardProxy

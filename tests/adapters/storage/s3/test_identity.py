@@ -1,7 +1,5 @@
 """The choice of an identity for S3, from settings and variables only."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Identities against a real MinIO: web identity roles, and keys issued to a pod or an instance."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path

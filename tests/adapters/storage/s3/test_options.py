@@ -1,7 +1,5 @@
 """Options of a target on S3, checked on a real MinIO."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Callable, Iterator

@@ -3,8 +3,6 @@
 A probe upload first checks that the store refuses a corrupted part.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 import pytest

@@ -1,7 +1,5 @@
 """Reading from S3, and connections to it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

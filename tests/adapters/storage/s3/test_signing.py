@@ -1,7 +1,5 @@
 """Where and when an S3 store fetches temporary keys, and which keys sign its requests."""
 
-from __future__ import annotations
-
 import logging
 import time
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The S3 store against MinIO: parts, concurrency, permissions and failures."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Requests to the AWS services that issue keys, and how their responses are interpreted."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable, Iterator

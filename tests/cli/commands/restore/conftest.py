@@ -1,7 +1,5 @@
 """Fixtures for the tests of the `restore` command."""
 
-from __future__ import annotations
-
 import pytest
 from tests.cli.commands.restore.world import RestoreWorld
 from tests.cli.conftest import Command

@@ -1,7 +1,5 @@
 """`restore`, run in-process against the development server: selection, output and exit codes."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """`restore` on a terminal shows what it would overwrite, and asks for confirmation."""
 
-from __future__ import annotations
-
 import os
 import pty
 import re

@@ -1,7 +1,5 @@
 """`restore --from FILE` refuses invalid snapshots before it contacts a server."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import tarfile

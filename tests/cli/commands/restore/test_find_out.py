@@ -1,7 +1,5 @@
 """`restore --find-out` determines which data a server has, at any time after a restore."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Which login performs a restore, and which one compares the data afterwards."""
 
-from __future__ import annotations
-
 import shlex
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """A restore with --to leaves safety backups of other servers in the cluster's folder."""
 
-from __future__ import annotations
-
 from tests.cli.world import DAY, FIRST, RECORDS, receipt_of
 
 from bao_backup.adapters.storage import open_store

@@ -1,7 +1,5 @@
 """`restore` with trusted keys, against the development server."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

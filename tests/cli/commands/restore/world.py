@@ -1,7 +1,5 @@
 """The setup for `restore`: a development server with new data, and a backup of its old data in a folder."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

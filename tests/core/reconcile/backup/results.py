@@ -1,7 +1,5 @@
 """Builds executor results for the tests of the manager's decisions."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any
 

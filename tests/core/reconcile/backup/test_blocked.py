@@ -1,7 +1,5 @@
 """A blocked slot reports its reason, is retried, and counts as a failure once its deadline passes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """Suspending, resuming, changing or removing a schedule creates no extra slots, nor does a wrong clock."""
 
-from __future__ import annotations
-
 from tests.core.reconcile.backup.world import DAY, HOUR, World, at
 
 

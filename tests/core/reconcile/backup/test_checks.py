@@ -1,7 +1,5 @@
 """The manager checks a configuration once and reports the result, without blocking backups."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

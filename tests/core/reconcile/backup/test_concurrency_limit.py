@@ -1,7 +1,5 @@
 """The limit on concurrent runs is never exceeded, and waiting clusters are served in order of arrival."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """For any order of events, no slot is lost, no run starts twice, and no false success is recorded."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

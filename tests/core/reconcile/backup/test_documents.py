@@ -1,7 +1,5 @@
 """Invalid and questionable documents are reported promptly and once, without a crash or a lost result."""
 
-from __future__ import annotations
-
 from tests.core.reconcile.backup.world import MINUTE, World, at
 
 from bao_backup.core.documents.status import StartRun

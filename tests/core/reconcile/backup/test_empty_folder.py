@@ -1,7 +1,5 @@
 """A run must find the previous backup in a folder target: an emptied folder suggests an unmounted disk."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Failed runs are counted per slot, retried with backoff, and superseded by the next slot."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

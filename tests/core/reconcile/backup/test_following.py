@@ -1,7 +1,5 @@
 """A client that tracks a backup request gets the outcome of its own run, never that of another backup."""
 
-from __future__ import annotations
-
 import pytest
 from tests.core.reconcile.backup.world import MINUTE, SECOND, World, at
 

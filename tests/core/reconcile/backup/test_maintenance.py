@@ -1,7 +1,5 @@
 """Scheduled maintenance (scrubs, prunes, copies) starts when due, reports results, and blocks no backup."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """An accepted run that never started, or was deleted, is started again unless preflight now forbids it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

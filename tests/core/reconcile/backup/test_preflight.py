@@ -1,7 +1,5 @@
 """The preflight checks before a run: which states block it, with which reason, and in which order."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any

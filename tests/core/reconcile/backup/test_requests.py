@@ -1,7 +1,5 @@
 """Each manual request runs once, as soon as it is allowed to, and replaces no scheduled slot."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A cluster's backup reconciliation waits for restores, and releases their stale locks."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.backup.world import World, at

@@ -1,7 +1,5 @@
 """How a slot becomes a successful backup, and what the status and the events report about it."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -5,12 +5,10 @@ each run name only once, and deletes runs. A test can drop actions, or crash the
 The invariants are checked whenever the manager has settled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Coroutine
 from copy import deepcopy
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 from tests.core.documents.samples import document
@@ -36,7 +34,6 @@ from bao_backup.core.reconcile.backup.observed import (
 from bao_backup.core.reconcile.backup.preflight import effective_lock
 from bao_backup.flows.manager.reconcile import reconcile
 
-T = TypeVar("T")
 SECOND = timedelta(seconds=1)
 MINUTE = timedelta(minutes=1)
 HOUR = timedelta(hours=1)
@@ -318,7 +315,7 @@ class _Clock:
         return self._world.now.timestamp()
 
 
-def _finish(coroutine: Coroutine[Any, Any, T]) -> T:
+def _finish[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Run a coroutine that never suspends, and return its result."""
     try:
         coroutine.send(None)

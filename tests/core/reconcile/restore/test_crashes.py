@@ -1,7 +1,5 @@
 """Whatever crashes and deletions occur, a restore starts at most once and leaves no lock behind."""
 
-from __future__ import annotations
-
 from itertools import product
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The lifecycle of a restore: its phases, conditions and events, and the operation lock."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.restore.world import BACK, CLUSTER, KEY, MINUTE, NOON, SAFETY, SECOND, RestoreWorld

@@ -1,7 +1,5 @@
 """A blocked restore waits without holding the lock, and starts once the obstacle is gone."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

@@ -1,10 +1,8 @@
 """In-memory clusters and restores, reconciled by the real code of a manager that can crash at any call."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine
 from datetime import UTC, datetime, timedelta
-from typing import Any, TypeVar, cast
+from typing import Any, cast
 
 from msgspec.structs import replace
 from tests.core.documents.samples import document, restore_document
@@ -20,7 +18,6 @@ from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.flows.manager.reconcile import reconcile, reconcile_restore
 from bao_backup.ports.runtime import RestoreRuntime, Runtime
 
-T = TypeVar("T")
 NOON = datetime(2026, 11, 22, 12, tzinfo=UTC)
 SECOND = timedelta(seconds=1)
 MINUTE = timedelta(minutes=1)
@@ -188,7 +185,7 @@ class RestoreWorld:
         return statuses, self.clusters.lock(CLUSTER), self.clusters.status(CLUSTER), self.cluster_seen()
 
     @staticmethod
-    def _do(coroutine: Coroutine[Any, Any, T]) -> T:
+    def _do[T](coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine that never suspends, and return its result."""
         try:
             coroutine.send(None)

@@ -4,8 +4,6 @@ kubernetes_asyncio provides the connection: kubeconfig, in-cluster ServiceAccoun
 generated models are not used: they would take most of the time and memory, and drop unknown fields.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time
@@ -394,7 +392,7 @@ class _WatchEvent(msgspec.Struct):
 def _parse_watch_event(doing: str, line: bytearray) -> tuple[str, Json]:
     try:
         event = msgspec.json.decode(line, type=_WatchEvent)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         raise _watch_lost_error(doing, "an event could not be parsed") from None
     if event.type == "ERROR":
         message = one_line(str(event.object.get("message", "the API server sent an error event")))

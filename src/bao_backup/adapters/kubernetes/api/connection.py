@@ -1,7 +1,5 @@
 """Loads the API server's address and credentials from a kubeconfig or the pod's ServiceAccount."""
 
-from __future__ import annotations
-
 import json
 import os
 import ssl
@@ -46,7 +44,7 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
         if files:
             configuration = await Kubeconfig(files, context).load()
         else:
-            load_incluster_config(client_configuration=configuration)  # type: ignore[no-untyped-call]
+            load_incluster_config(client_configuration=configuration)
     except KUBECONFIG_ERRORS as error:
         hint = (
             "check the kubeconfig, or select another file with --kubeconfig or another context with --context"
@@ -118,7 +116,7 @@ def api_audiences(folder: Path = SERVICE_ACCOUNT_FOLDER) -> tuple[str, ...]:
     try:
         _, payload, _ = (folder / "token").read_text(encoding="utf-8").split(".")
         claims = json.loads(urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return ()
     audience = claims.get("aud") if isinstance(claims, dict) else None
     return tuple(str(value) for value in audience) if isinstance(audience, list) else (str(audience or ""),)

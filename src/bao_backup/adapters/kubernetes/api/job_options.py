@@ -1,7 +1,5 @@
 """Options of the manager that apply to every Job."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from bao_backup.core.admission.allowlist import Allowlist

@@ -6,8 +6,6 @@ error, where a device login prints its URL and code.
 Source: Kubernetes documentation, "Authenticating", section "client-go credential plugins".
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -278,7 +276,7 @@ def _parse_credentials(output: bytes, name: str, version: str) -> dict[str, str]
         token = status.get("token") or ""
         certificate = status.get("clientCertificateData") or ""
         key = status.get("clientKeyData") or ""
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         raise ConfigException(f"the exec plugin {name} did not print an ExecCredential") from None
     if credential.get("apiVersion") != version:
         raise ConfigException(f"the exec plugin {name} returned an apiVersion other than {version}")

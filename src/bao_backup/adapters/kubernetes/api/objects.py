@@ -7,8 +7,6 @@ Labels and annotations match the OpenBao operator's (`openbao.org/...`) where it
 too, with a different `app.kubernetes.io/managed-by`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime
 from hashlib import sha256
@@ -149,7 +147,7 @@ def last_applied(metadata: JsonObject) -> object:
     """Return the document of an object's last client-side apply, or None."""
     try:
         return msgspec.json.decode(annotations_of(metadata).get(LAST_APPLIED, "null"))
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None  # anybody may write the annotation
 
 

@@ -3,8 +3,6 @@
 The library would send the refresh token to an unverified server, and fails if the kubeconfig contains a CA.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from aiohttp import ClientError, TCPConnector

@@ -1,7 +1,5 @@
 """Builds JSON merge patches (RFC 7386) for object status. They touch only fields that the manager owns."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """An HTTP transport that reloads a kubeconfig's credentials, since tokens and certificates rotate."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

@@ -1,7 +1,5 @@
 """Parses cached cluster documents, and rejects those that violate the installer's allowlist."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress

@@ -4,8 +4,6 @@ Documents with the same namespace and name in both API groups are "twins". `merg
 one cluster.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection, Mapping
 from datetime import datetime
@@ -193,7 +191,7 @@ class CachedCluster(NamedTuple):
                 if state.uid == self.uid:
                     # With our CRD the real status wins, so that an annotation cannot override it.
                     return read_backup_status(state.status | (backup if _SCHEDULE_FIELD in backup else {}))
-            except (msgspec.MsgspecError, RecursionError):
+            except msgspec.MsgspecError, RecursionError:
                 pass  # the annotation was edited: fall back to the status, which has most fields
         return read_backup_status(backup)
 

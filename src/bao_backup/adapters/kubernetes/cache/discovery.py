@@ -3,8 +3,6 @@
 The manager has no permission to read these. Only `check --kubernetes` does so, with its user's permissions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from bao_backup.adapters.kubernetes.api.client import (

@@ -1,7 +1,5 @@
 """The cached Jobs, ours and those of other managers, by cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

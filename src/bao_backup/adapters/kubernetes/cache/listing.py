@@ -1,7 +1,5 @@
 """Lists everything the manager caches: Jobs, state Leases, and the documents of each installed group."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from functools import partial

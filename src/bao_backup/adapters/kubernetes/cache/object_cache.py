@@ -4,8 +4,6 @@ Events may be lost or late: older versions are ignored, and `relist` detects del
 watch was open. Events keep arriving during a relist.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reads clusters and restores for commands as the manager sees them: both API groups, with saved state."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
@@ -72,7 +70,7 @@ async def resolve_cluster(
         return await find_cluster(api, namespace or "default", name)
     try:
         in_default = await find_cluster(api, "default", name)
-    except (KubernetesMissingError, KubernetesDeniedError):
+    except KubernetesMissingError, KubernetesDeniedError:
         return await find_cluster(api, api.namespace, name)
     with suppress(KubernetesMissingError, KubernetesDeniedError):
         await find_cluster(api, api.namespace, name)

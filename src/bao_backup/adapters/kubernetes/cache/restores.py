@@ -1,7 +1,5 @@
 """The cached restores, and which clusters have an unfinished one."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Any, NamedTuple, Self

@@ -3,8 +3,6 @@
 This Lease has no holder; it only carries annotations. Permission to read Leases exposes no configuration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from hashlib import sha256
 from typing import Any, NamedTuple, Self

@@ -3,8 +3,6 @@
 Such a tool puts its annotation back at every sync. So the manager leaves it there, and runs each value once.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import msgspec

@@ -7,8 +7,6 @@ single field and never fails to evaluate, because only such rules are waived (ra
 the stored value unchanged.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from importlib.resources import files
 from typing import NamedTuple

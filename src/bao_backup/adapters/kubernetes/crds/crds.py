@@ -3,8 +3,6 @@
 Names, group and version match the OpenBao operator's: if its CRDs are installed, these are not needed.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import yaml

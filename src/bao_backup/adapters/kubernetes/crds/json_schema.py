@@ -1,7 +1,5 @@
 """The JSON Schema of documents, for editors, derived from the CRDs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from bao_backup.adapters.kubernetes.crds.crds import build_crds

@@ -4,8 +4,6 @@ Types, bounds, enums, defaults, descriptions and rules come from the structs. Th
 specific to the API server.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Any
 

@@ -5,8 +5,6 @@ Kubernetes 1.36: pkg/volume/secret, pkg/volume/projected, pkg/kubelet/kubelet_po
 plugin/pkg/admission/serviceaccount. An unknown message gets a generic reason, and is quoted.
 """
 
-from __future__ import annotations
-
 import re
 
 from bao_backup.adapters.kubernetes.job_outcome.pod import PodSpec

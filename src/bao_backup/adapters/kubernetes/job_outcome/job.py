@@ -1,7 +1,5 @@
 """Structs and parsers for the fields we use of a Job (batch/v1), and of Events about it and its Pods."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 

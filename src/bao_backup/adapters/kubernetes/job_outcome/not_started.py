@@ -1,7 +1,5 @@
 """Diagnoses why a Job's Pod does not start, and since when, from its state and its Events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 

@@ -3,8 +3,6 @@
 Everything here is a pure function of API objects as plain JSON.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 

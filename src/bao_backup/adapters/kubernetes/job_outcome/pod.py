@@ -1,7 +1,5 @@
 """Structs for the fields we use of a Pod (v1): containers, volumes and container states."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

@@ -3,8 +3,6 @@
 Messages from containers, the kubelet and the API server are truncated, and secrets in URLs are redacted.
 """
 
-from __future__ import annotations
-
 import re
 
 from bao_backup.core.errors.base import one_line

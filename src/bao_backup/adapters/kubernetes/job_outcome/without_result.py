@@ -1,7 +1,5 @@
 """Explains a run that ended without a result."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 

@@ -4,8 +4,6 @@ All functions are pure and never call the API server; tests compare the results 
 `run_objects` below, then `work`.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ The pod meets the Pod Security level `restricted`. Its volumes are scratch space
 ServiceAccount tokens. The ServiceAccount gets no Role: runs do not call the Kubernetes API.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import PurePosixPath
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """The metadata that all objects of a run share: labels, and the cluster as owner."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

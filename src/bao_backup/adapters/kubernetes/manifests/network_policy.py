@@ -5,8 +5,6 @@ has no pod labels either: another operator sets them, and with a wrong label eve
 ensures that the token only goes to the right server.
 """
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """Describes the work of one Job, in the same form for backups, checks and restores."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any, NamedTuple

@@ -7,8 +7,6 @@ The saved state goes into a Lease, with a copy in an annotation of the document.
 operators' admission policies reject the annotation, and an older Role does not allow Leases.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from contextlib import suppress
@@ -100,7 +98,7 @@ class ClusterWriter:
             updated = await self._state_writer.annotate(cached, {cached.trigger_key: None})
             if updated.trigger_key == cached.trigger_key:
                 raise KubernetesRefusedError("remove an annotation", "the API server kept the annotation")
-        except (KubernetesConflictError, KubernetesMissingError, KubernetesUnreachableError):
+        except KubernetesConflictError, KubernetesMissingError, KubernetesUnreachableError:
             raise
         except KubernetesError as error:
             failures = self._failed_clears(cached) + 1 if error.transient else MAX_FAILED_CLEARS
@@ -194,7 +192,7 @@ class StateWriter:
         if cached.state_annotation != state and self._annotation_retry_at.get(cached.uid, now) <= now:
             try:
                 cached = await self.annotate(cached, {STATE_ANNOTATION: state or None})
-            except (KubernetesConflictError, KubernetesMissingError):
+            except KubernetesConflictError, KubernetesMissingError:
                 raise
             except KubernetesError:
                 self._annotation_retry_at[cached.uid] = now + ANNOTATION_RETRY_SECONDS

@@ -1,7 +1,5 @@
 """Counters of finished backups and restores, and the times of restores, for metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ A manager may die between writing a status and its events. The missing events ar
 status. Why there is no outbox: docs/decisions/0006-where-the-operator-remembers.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence

@@ -4,8 +4,6 @@ Only the manager's own clock is used. The first heartbeat that a manager observe
 be days old.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 

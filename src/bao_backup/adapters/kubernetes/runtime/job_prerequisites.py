@@ -1,7 +1,5 @@
 """The ServiceAccount and the NetworkPolicy of a run's Job, created before the Job."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from hashlib import sha256
 from typing import Any

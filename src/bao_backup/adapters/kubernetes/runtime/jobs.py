@@ -1,7 +1,5 @@
 """Creates, observes and cleans up the Jobs that run backups, tasks and restores."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 

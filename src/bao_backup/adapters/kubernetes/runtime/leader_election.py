@@ -4,8 +4,6 @@ A Lease expires if it is not renewed for its duration as measured by the local c
 clocks may be wrong. Why not the library's own election: docs/decisions/0007-leader-election.md.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from datetime import UTC, datetime

@@ -1,17 +1,13 @@
 """Stores the notification ledger in a ConfigMap, so that the next leader can load it."""
 
-from __future__ import annotations
-
 import asyncio
 import zlib
 from base64 import b64decode, b64encode
 from collections.abc import Coroutine
-from typing import Any, TypeVar
+from typing import Any
 
 from bao_backup.adapters.kubernetes.api.client import KubernetesApi
 from bao_backup.core.errors.kubernetes import KubernetesError, KubernetesMissingError
-
-T = TypeVar("T")
 
 CONFIG_MAPS = ("v1", "configmaps")
 #: Compressed, since a ConfigMap holds 1 MiB.
@@ -49,7 +45,7 @@ class LedgerConfigMap:
             manifest = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": self._name}}
             self._run_in_loop(self._api.create(CONFIG_MAPS, self._namespace, manifest | data))
 
-    def _run_in_loop(self, call: Coroutine[Any, Any, T]) -> T:
+    def _run_in_loop[T](self, call: Coroutine[Any, Any, T]) -> T:
         """Run the coroutine in the event loop, and block this thread until it finishes or times out."""
         future = asyncio.run_coroutine_threadsafe(call, self._loop)
         try:

@@ -3,8 +3,6 @@
 An operator's health is inferred from its Lease, its Deployment, and its ServiceAccount's permissions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -125,7 +123,7 @@ async def _find_crd_release(api: KubernetesApi) -> str:
     """Return the Helm release that installed our CRD, or "" if unknown. The CRD outlives its release."""
     try:
         crd = await api.get(CUSTOM_RESOURCE_DEFINITIONS, "", f"{CLUSTERS[1]}.{CLUSTERS[0].partition('/')[0]}")
-    except (KubernetesDeniedError, KubernetesMissingError):
+    except KubernetesDeniedError, KubernetesMissingError:
         return ""
     annotations = annotations_of(crd["metadata"])
     return (

@@ -1,7 +1,5 @@
 """The port `RestoreRuntime` on Kubernetes: restores are objects, their runs are Jobs of their clusters."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 

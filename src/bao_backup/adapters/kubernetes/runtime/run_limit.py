@@ -1,7 +1,5 @@
 """The concurrency limit on Kubernetes, where a status may be persisted before the cache shows it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager, suppress
 from datetime import datetime

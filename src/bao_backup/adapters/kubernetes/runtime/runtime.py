@@ -1,7 +1,5 @@
 """The port `Runtime` on Kubernetes: documents and status are objects, runs are Jobs."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections import defaultdict

@@ -5,8 +5,6 @@ the cache is compared with lists of resourceVersions. A long list is skipped if 
 the API server's resourceVersion of the previous check.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from datetime import datetime, timedelta

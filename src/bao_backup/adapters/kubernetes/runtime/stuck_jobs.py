@@ -3,8 +3,6 @@
 These are pods that cannot start, lost nodes, lost watch events, and gates that have ended.
 """
 
-from __future__ import annotations
-
 from bao_backup.adapters.kubernetes.api.client import JOBS, Json, KubernetesApi
 from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE_ANNOTATION
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid

@@ -1,7 +1,5 @@
 """Keeps the cache up to date: each watch starts from the resourceVersion of its scope's list."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Sequence

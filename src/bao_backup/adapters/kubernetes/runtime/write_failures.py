@@ -1,7 +1,5 @@
 """Tracks failed status writes in memory, since they cannot be reported in the status itself."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 This includes the revocation lists of the cert method, and the CEL roles of OpenBao's JWT method.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Resolves a restore location to an engine, a namespace and a `Destination` in a running server."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Any
 

@@ -7,8 +7,6 @@ kinds are in `kinds`. No note or error message may contain a private key or a pa
 a newer version.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property

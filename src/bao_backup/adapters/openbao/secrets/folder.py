@@ -1,7 +1,5 @@
 """The base classes of all destinations: folders of items in a running server."""
 
-from __future__ import annotations
-
 import hashlib
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The entities, groups and MFA rules of a running server (https://openbao.org/api-docs/secret/identity/)."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple

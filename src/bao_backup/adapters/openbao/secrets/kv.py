@@ -1,10 +1,8 @@
 """Folders of KV engines in a running server (https://openbao.org/api-docs/secret/kv/)."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -24,8 +22,6 @@ from bao_backup.core.secrets.kv_plan import (
     unstored_metadata,
 )
 from bao_backup.core.secrets.plan import UNVERSIONED_LOSS, Comparison, PathCapability, Presence
-
-T = TypeVar("T")
 
 
 class _KvFolder(ServerFolder, ABC):
@@ -186,7 +182,7 @@ class KvV2Folder(_KvFolder):
         path = f"{self._engine}config"
         return self._decode(path, self._session.read(path, optional=True), EngineConfig)
 
-    def _decode(self, path: str, response: dict[str, Any] | None, struct_type: type[T]) -> T | None:
+    def _decode[T](self, path: str, response: dict[str, Any] | None, struct_type: type[T]) -> T | None:
         try:
             return None if response is None else msgspec.convert(response, struct_type, str_keys=True)
         except msgspec.ValidationError:

@@ -1,7 +1,5 @@
 """Enables engines, auth methods and namespaces in a running server. Existing ones are not modified."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

@@ -3,8 +3,6 @@
 See https://openbao.org/api-docs/system/policies/ and https://openbao.org/api-docs/system/policies-password/.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import cached_property
 from typing import Any

@@ -1,7 +1,5 @@
 """The quotas of a running server (https://openbao.org/api-docs/system/rate-limit-quotas/)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bao_backup.adapters.openbao.secrets.engine_parts import ObjectPart

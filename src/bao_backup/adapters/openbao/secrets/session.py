@@ -1,7 +1,5 @@
 """An API client for many small requests to the leader, from several threads, over keep-alive connections."""
 
-from __future__ import annotations
-
 import socket
 import threading
 import time
@@ -175,7 +173,7 @@ class Session:
             schemas = (parse_json_object(response.body) or {})["openapi"]["components"]["schemas"]
             requests = (schema for name, schema in schemas.items() if name.endswith("Request"))
             return {field for request in requests for field in request.get("properties", ())} or None
-        except (AttributeError, KeyError, TypeError):
+        except AttributeError, KeyError, TypeError:
             return None
 
     def missing_capabilities(self, capabilities: Sequence[PathCapability]) -> Sequence[PathCapability]:

@@ -5,8 +5,6 @@ marker is written to the token's cubbyhole before the flag is set, and deleted a
 without a marker is left alone.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterator, Mapping
 from functools import cached_property

@@ -4,8 +4,6 @@ Servers report many definite rejections with status 500, and their error text ma
 request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

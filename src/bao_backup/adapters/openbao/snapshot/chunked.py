@@ -5,8 +5,6 @@ http.client needs 0.25 s more processor time for each GiB in chunks of Vault's s
 9112, section 7.1.
 """
 
-from __future__ import annotations
-
 import re
 
 #: The end of a chunk and the header of the next one. Nearly all arrive in one piece.

@@ -1,7 +1,5 @@
 """Reads a snapshot that holds the leader's data, whichever node a load balancer routes the request to."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 
@@ -127,7 +125,7 @@ class LeaderSnapshot:
         connection.aborted = connection.aborted or self._closed
         try:
             self._stream = request_snapshot(connection, self._token, connection.settings.stall_seconds)
-        except (SnapshotDeniedError, UnknownTokenError):
+        except SnapshotDeniedError, UnknownTokenError:
             self._check_single_cluster()
             raise
         if self._closed:

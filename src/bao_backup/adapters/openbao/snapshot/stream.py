@@ -1,7 +1,5 @@
 """Reads a snapshot as a stream of chunks. A stalled or incomplete stream is an error."""
 
-from __future__ import annotations
-
 import http.client
 import socket
 import threading
@@ -47,7 +45,7 @@ class HttpSnapshot:
         self._closed = False
         self._reading = False
 
-    def __iter__(self) -> Generator[bytes, None, None]:
+    def __iter__(self) -> Generator[bytes]:
         """Yield newly allocated chunks of at most 1 MiB.
 
         Raises SnapshotStalledError, SnapshotCutOffError, and SnapshotError for an empty body.
@@ -234,7 +232,7 @@ def _read_error_response(response: http.client.HTTPResponse) -> ApiResponse:
     with response:
         try:
             return ApiResponse(response.status, response.headers, response.read(_MAX_ERROR_BYTES))
-        except (OSError, http.client.HTTPException):
+        except OSError, http.client.HTTPException:
             return ApiResponse(response.status, response.headers, b"")
 
 

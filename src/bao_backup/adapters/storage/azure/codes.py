@@ -5,8 +5,6 @@ operations" and "Create an account SAS"; Microsoft identity platform documentati
 authentication and authorization error codes"; RFC 6749, section 5.2.
 """
 
-from __future__ import annotations
-
 from bao_backup.adapters.storage.errors import identity
 from bao_backup.adapters.storage.errors import patterns as m
 from bao_backup.adapters.storage.errors.codes import CodeRow, StoreErrors, row, rows

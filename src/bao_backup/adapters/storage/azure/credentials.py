@@ -3,8 +3,6 @@
 Source: Azure Storage REST API Reference, "Authorize with Shared Key".
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 from collections.abc import Mapping

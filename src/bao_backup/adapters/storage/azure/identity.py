@@ -6,8 +6,6 @@ Storage documentation, "Configure connection strings"; the variables are those o
 its library azure-identity.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 from collections.abc import Mapping
@@ -330,7 +328,7 @@ def _has_az_login(environment: Mapping[str, str]) -> bool:
     try:
         profile = load_json(read_text(Path(folder, "azureProfile.json"), AZ_LOGIN_NAME, limit=MAX_LIST_BYTES))
         subscriptions = profile.get("subscriptions")
-    except (ConfigurationError, LimitError, ValueError, AttributeError):
+    except ConfigurationError, LimitError, ValueError, AttributeError:
         return False
     return bool(subscriptions and which("az", path=environment.get("PATH")))
 

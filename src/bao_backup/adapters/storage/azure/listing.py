@@ -3,8 +3,6 @@
 Source: Azure Storage REST API Reference, "List Blobs", "Get Blob Properties" and "Set Blob Tags".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from email.utils import parsedate_to_datetime

@@ -1,7 +1,5 @@
 """Opens an Azure Blob Storage container from a target and its credentials."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime

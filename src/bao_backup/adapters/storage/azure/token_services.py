@@ -1,7 +1,5 @@
 """Fetches Microsoft Entra ID tokens with azure-identity. The `identity` module chooses whom to log in as."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Callable, Sequence

@@ -1,12 +1,10 @@
 """Caches credentials: fetches them when they are first needed, and again before they expire."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from threading import Lock
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.core.errors.base import BaoBackupError
@@ -36,10 +34,7 @@ class ExpiringCredential(Protocol):
         ...
 
 
-T = TypeVar("T", bound=ExpiringCredential)
-
-
-class CredentialCache(Generic[T]):
+class CredentialCache[T: ExpiringCredential]:
     """A thread-safe cache for the credential of one identity."""
 
     def __init__(

@@ -1,7 +1,5 @@
 """The context of requests to the identity services of Amazon, Microsoft and Google."""
 
-from __future__ import annotations
-
 import ssl
 import time
 from collections.abc import Callable

@@ -1,10 +1,7 @@
 """Reloads credentials during a run, since their Secret may change."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime, timedelta
-from typing import Generic, TypeVar
 
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import find_credentials
@@ -18,10 +15,8 @@ RELOAD_INTERVAL = timedelta(seconds=10)
 #: Entries among the credentials that do not select an identity.
 _NON_IDENTITY_NAMES = frozenset({"region", "caCert"})
 
-T = TypeVar("T")
 
-
-class ReloadedCredentials(Generic[T]):
+class ReloadedCredentials[T]:
     """A callable that reloads the credentials and returns the identity that they select.
 
     Credentials that are missing, incomplete or of another type than before are ignored until the next read.

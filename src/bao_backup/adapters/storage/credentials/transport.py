@@ -5,12 +5,9 @@ redirects, and keeps secrets off plain HTTP. It also replaces the SDKs' errors, 
 message and quote responses that may contain secrets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from socket import EAI_NONAME, gaierror
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 from bao_backup.adapters.storage.credentials.context import RequestContext
@@ -26,7 +23,6 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.plain_http import is_remote_plain_http
 from bao_backup.net.client import Client
 
-T = TypeVar("T")
 #: Seconds to connect to a metadata service. Outside its cloud, the address may never respond.
 METADATA_CONNECT_TIMEOUT = 2.0
 
@@ -77,7 +73,7 @@ class Transport:
             raise
         return self._last_outcome
 
-    def run(
+    def run[T](
         self,
         login: Callable[[], T],
         to_error: Callable[[HttpResponse], StorageError],
@@ -169,7 +165,7 @@ def no_credentials_error(doing: str, reason: str, hint: str) -> StorageLoginErro
     return StorageLoginError(doing, why, hint=hint)
 
 
-def run_metadata_login(
+def run_metadata_login[T](
     transport: Transport,
     login: Callable[[], T],
     to_error: Callable[[HttpResponse], StorageError],

@@ -4,8 +4,6 @@ Only interactive commands use them, by setting BAO_BACKUP_CLOUD_LOGIN. Runs in J
 their own identity, unless that variable is set for them.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

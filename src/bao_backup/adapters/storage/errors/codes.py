@@ -1,7 +1,5 @@
 """The types and helpers for error code tables. Each provider has its table in its own `codes` module."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 The packages of the providers have the codes, in `codes`.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from bao_backup.adapters.storage.errors.codes import CodeRow

@@ -5,8 +5,6 @@ exception class, then a phrase in obstore's debug output. The functions extract 
 missing permission, the bucket's region, and the clock skew.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import datetime, timedelta

@@ -5,8 +5,6 @@ response, and the names of Rust errors. `StoreErrors` gives the meaning of a sto
 everything else, and extracts the missing permission, the region or the clock skew.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -144,7 +142,7 @@ class ErrorTranslator:
         """Translate exceptions raised in the block. `verb` and `key` name the operation in the error."""
         try:
             yield
-        except (BaoBackupError, KeyboardInterrupt, SystemExit, GeneratorExit):
+        except BaoBackupError, KeyboardInterrupt, SystemExit, GeneratorExit:
             raise
         except BaseException as error:  # noqa: BLE001 - a panic in the library is a BaseException
             raise self.translate(error, verb, key) from None

@@ -1,7 +1,5 @@
 """Traverses a folder using file descriptors, and translates OS errors."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat
@@ -121,7 +119,7 @@ class Disk:
         """
         try:
             folder = self.open(names)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             return []
         try:
             with os.scandir(folder) as dir_entries:
@@ -133,7 +131,7 @@ class Disk:
     def _open_root(self) -> int:
         try:
             folder = os.open(self.path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             raise storage_errors.BucketNotFoundError(
                 f"open {self.location}",
                 "the folder does not exist",

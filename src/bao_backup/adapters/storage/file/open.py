@@ -1,7 +1,5 @@
 """Opens a target's folder as a store."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 

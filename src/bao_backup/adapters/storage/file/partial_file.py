@@ -4,8 +4,6 @@ The flock(2) lock shows whether the writer is alive: the kernel releases it when
 SIGKILL. Abandoned files are therefore detected without a timeout.
 """
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

@@ -3,8 +3,6 @@
 docs/decisions/0002-file-store.md explains why it uses system calls directly.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 from collections.abc import Iterator, Mapping, Sequence

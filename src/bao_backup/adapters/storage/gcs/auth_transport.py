@@ -1,7 +1,5 @@
 """Lets google-auth send its requests through a `Transport`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 from urllib.parse import urlsplit

@@ -5,8 +5,6 @@
 Source: Cloud Storage documentation, "Object holds", and JSON API, "Objects: patch".
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Mapping
 from datetime import datetime

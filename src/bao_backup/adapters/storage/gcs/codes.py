@@ -5,8 +5,6 @@ permissions for JSON methods"; Google Cloud documentation, "Security Token Servi
 Credentials API". The JSON API is only used for uploads, so its "not found" means the bucket.
 """
 
-from __future__ import annotations
-
 from bao_backup.adapters.storage.errors import identity
 from bao_backup.adapters.storage.errors import patterns as m
 from bao_backup.adapters.storage.errors.codes import CodeRow, StoreErrors, row, rows

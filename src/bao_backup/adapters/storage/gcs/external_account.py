@@ -4,8 +4,6 @@ Source: AIP-4117, "External account credentials". A configuration may also name 
 This is refused: anyone who can write the configuration could execute any program.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from ipaddress import ip_address

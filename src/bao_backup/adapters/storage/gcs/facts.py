@@ -1,7 +1,5 @@
 """Reads the facts of a Google bucket with one request. Source: Cloud Storage JSON API, "Buckets"."""
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 import msgspec

@@ -1,7 +1,5 @@
 """google-auth's credentials for an external account, with a subject token from a checked source."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 
@@ -69,7 +67,7 @@ def _read_json_field(text: str, name: str) -> object:
     """Return the stripped string in a field of a JSON object, or None if there is no such string."""
     try:
         return load_json(text)[name].strip()
-    except (LimitError, ValueError, LookupError, TypeError, AttributeError):
+    except LimitError, ValueError, LookupError, TypeError, AttributeError:
         return None
 
 

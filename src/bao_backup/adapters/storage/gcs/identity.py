@@ -4,8 +4,6 @@ Sources: Google Cloud documentation, "How Application Default Credentials works"
 credentials"; AIP-4117, "External account credentials".
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Mapping
@@ -158,7 +156,7 @@ def _find_gcloud_login(environment: Mapping[str, str], file: str, doing: str) ->
         info = load_json(read_text(file or config_folder / "application_default_credentials.json", doing))
         credential_type = info.get("type")
         source = info.get("source_credentials", {}).get("credential_source", {})
-    except (ConfigurationError, LimitError, ValueError, AttributeError):
+    except ConfigurationError, LimitError, ValueError, AttributeError:
         return None  # errors in an explicitly named file are reported when it is read
     if source:
         # An external account impersonates a service account. This call only validates its token source.
@@ -184,7 +182,7 @@ def _parse_credentials_file(
     try:
         info = _parse_json_or_base64(text)
         credentials = msgspec.convert(info, type=_Credentials)
-    except (msgspec.MsgspecError, ValueError, RecursionError):
+    except msgspec.MsgspecError, ValueError, RecursionError:
         # The cause could show a part of the credentials.
         raise ConfigurationError(
             doing, f"{name} is not a JSON credentials file", hint=INVALID_FILE_HINT
@@ -238,7 +236,7 @@ def _create_signer(pem: str, key_id: str) -> Signer:
 
     try:
         key = load_pem_private_key(pem.encode(), None)
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         raise ValueError("the private key is incomplete or invalid") from None
     if not isinstance(key, RSAPrivateKey) or key.key_size < 2048:
         raise ValueError("the private key is not an RSA key of a supported size")

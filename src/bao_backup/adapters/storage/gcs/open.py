@@ -4,8 +4,6 @@ obstore reads, lists and deletes. It is not used for uploads: its multipart uplo
 behind when a process is killed, whereas resumable uploads in the JSON API expire.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime

@@ -4,13 +4,11 @@ Each google-auth module is imported where it is used, because a service account 
 the library.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import partial
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from bao_backup.adapters.storage.credentials.cache import CredentialCache
 from bao_backup.adapters.storage.credentials.context import RequestContext
@@ -39,7 +37,6 @@ if TYPE_CHECKING:
     # The library has this type only for type checkers.
     from obstore.store import GCSCredential
 
-T = TypeVar("T")
 #: The scope of the tokens: read, write and delete objects, without changing permissions.
 READ_WRITE_SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"
 #: Google changes an object's metadata, such as a hold, only for a token with this scope.
@@ -87,7 +84,7 @@ def fetch_token(identity: Identity, context: RequestContext, scope: str = READ_W
             return _fetch_from_metadata(identity, context, scope)
 
 
-def query_metadata_service(
+def query_metadata_service[T](
     machine: MachineIdentity, context: RequestContext, login: Callable[[GoogleRequest], T], hint: str
 ) -> T:
     """Call `login` with a google-auth transport to the metadata service, and return its result.

@@ -5,8 +5,6 @@ how many bytes it has received. Source: Cloud Storage documentation, "Resumable 
 uploads" and "Upload objects".
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

@@ -1,7 +1,5 @@
 """Why a store's certificate is rejected, and what to do: for obstore's requests, and for our own."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from bao_backup.core.errors.storage import StorageUntrustedError

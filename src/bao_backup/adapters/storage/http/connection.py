@@ -3,14 +3,12 @@
 `call_with_retries` covers our own requests, and the transient failures that obstore does not retry.
 """
 
-from __future__ import annotations
-
 import random
 import ssl
 import time
 from collections.abc import Callable, Mapping
 from datetime import timedelta
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 from urllib.parse import SplitResult, urlsplit
 
 from bao_backup.core.documents.target import Target
@@ -32,7 +30,6 @@ BLACKHOLE_PROXY_URL = "http://127.0.0.1:1"
 #: Seconds for which a signed request can be sent again. Stores accept it for 15 minutes.
 SIGNATURE_LIFETIME_SECONDS = 600
 
-T = TypeVar("T")
 #: The maximum delay between attempts, in seconds. obstore uses the same.
 MAX_RETRY_DELAY = 15.0
 
@@ -158,7 +155,7 @@ def validate_ca_certificates(ca_certificates: str, doing: str) -> str:
     return ca_certificates
 
 
-def call_with_retries(
+def call_with_retries[T](
     operation: Callable[[], T],
     target: Target,
     wait: Callable[[float], None] = time.sleep,

@@ -1,7 +1,5 @@
 """Sends HTTP requests without obstore, and parses XML responses."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Mapping
 from http.client import HTTPException

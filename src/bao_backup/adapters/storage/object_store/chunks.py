@@ -1,7 +1,5 @@
 """Counts the bytes of an upload, and distinguishes errors of their source from errors of the store."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 

@@ -7,11 +7,9 @@ exists or the upload is complete. `find_written_object` recognizes such a write 
 Source: Amazon S3 User Guide, "Add preconditions to S3 operations with conditional requests".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import obstore
 from isal.isal_zlib import crc32
@@ -34,8 +32,6 @@ if TYPE_CHECKING:
     from obstore import ObjectMeta, PutMode, PutResult, UpdateVersion
     from obstore.store import ObjectStore
 
-T = TypeVar("T")
-
 
 class SmallObjects:
     """Writes small objects into one bucket. Thread-safe."""
@@ -54,7 +50,7 @@ class SmallObjects:
         #: False once the store has rejected preconditions as unsupported.
         self.conditional = True
 
-    def call(self, verb: str, key: str, request: Callable[[], T]) -> T:
+    def call[T](self, verb: str, key: str, request: Callable[[], T]) -> T:
         """Call `request`, which uses obstore, and translate its exceptions into StorageError.
 
         Transient failures are retried, unless obstore has used up the retries. `verb` and `key` name the

@@ -1,7 +1,5 @@
 """Deletes objects with concurrent requests, for stores without a bulk delete."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """Downloads an object in chunks, resuming after broken connections."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from functools import partial

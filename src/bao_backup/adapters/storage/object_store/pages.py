@@ -5,8 +5,6 @@ such an object, and it must not hide the backups. obstore also mistakes any XML,
 listing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime
 from typing import NamedTuple
@@ -72,7 +70,7 @@ def list_after(
     """
     try:
         page = short_page(after)
-    except (StorageError, ValueError):
+    except StorageError, ValueError:
         page = ListingPage((), "")
     keys = [stored.key for stored in page.objects]
     # Some stores return an empty page for a start key that they do not expect.

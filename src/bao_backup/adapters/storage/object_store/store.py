@@ -1,7 +1,5 @@
 """Implements the `Store` port for any object store that obstore supports."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime

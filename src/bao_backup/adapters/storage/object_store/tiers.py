@@ -1,7 +1,5 @@
 """Archive tiers and exemptions from lifecycle rules. obstore supports neither."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime

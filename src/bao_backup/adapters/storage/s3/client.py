@@ -1,7 +1,5 @@
 """Sends signed requests to an S3 bucket, for operations that obstore does not support."""
 
-from __future__ import annotations
-
 import socket
 import ssl
 from collections.abc import Callable, Mapping

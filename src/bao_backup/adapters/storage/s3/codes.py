@@ -6,8 +6,6 @@ Guide, "Required permissions for Amazon S3 API operations"; AWS STS API Referenc
 documentation, "Error codes". Backblaze B2 has no code for a lock: it returns AccessDenied.
 """
 
-from __future__ import annotations
-
 from bao_backup.adapters.storage.errors import identity
 from bao_backup.adapters.storage.errors import patterns as m
 from bao_backup.adapters.storage.errors.codes import CodeRow, StoreErrors, row, rows

@@ -4,8 +4,6 @@ obstore does not report which deletes were rejected. On compatible stores withou
 deleted with its own request. Source: Amazon S3 API Reference, "DeleteObjects".
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Callable, Sequence

@@ -3,8 +3,6 @@
 The domains of the AWS partitions come from botocore's data.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import cache

@@ -4,8 +4,6 @@ Source: Amazon S3 API Reference, "GetBucketVersioning", "GetObjectLockConfigurat
 "GetBucketLifecycleConfiguration" and "GetBucketEncryption". Compatible stores may not support them.
 """
 
-from __future__ import annotations
-
 import sys
 from xml.etree import ElementTree as ET
 

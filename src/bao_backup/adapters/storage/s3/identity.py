@@ -5,8 +5,6 @@ Identity), the instance's role. Source: AWS SDKs and Tools Reference Guide, "Sta
 providers".
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from datetime import datetime
@@ -235,7 +233,7 @@ def _has_default_login(environment: Mapping[str, str]) -> bool:
     config = configparser.RawConfigParser()
     try:
         config.read(_profile_files(environment))
-    except (configparser.Error, UnicodeError):
+    except configparser.Error, UnicodeError:
         return True  # let botocore report the problem
     sections = (config[name] for name in ("default", "profile default") if config.has_section(name))
     return any(not key.startswith(_PREFERENCE_PREFIXES) for section in sections for key in section)

@@ -5,8 +5,6 @@ which makes the backup count, is written afterwards. Source: Amazon S3 API Refer
 "GetObjectRetention", "GetObjectLegalHold" and "GetObjectLockConfiguration".
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re
@@ -204,7 +202,7 @@ class ObjectLocks:
             retention = self._fetch_setting(key, query)
             is_weaker = self._mode == "COMPLIANCE" and retention.findtext("Mode") != "COMPLIANCE"
             return None if is_weaker else _parse_retain_until(retention)
-        except (StorageError, ValueError):
+        except StorageError, ValueError:
             return None
 
     def _fetch_setting(self, key: str, query: dict[str, str]) -> ET.Element:

@@ -4,8 +4,6 @@ The region can be ambiguous. The CRD writes us-east-1 into every document that s
 be the pod's region rather than the bucket's. `RegionProbingStore` then tries the candidates on first use.
 """
 
-from __future__ import annotations
-
 import os
 import threading
 from collections.abc import Callable, Mapping
@@ -241,7 +239,7 @@ def _fetch_store_time(requests: S3Requests, target: Target, folder: str) -> date
     response = call_with_retries(lambda: requests.send("list", "GET", "", query, timeout=timeout), target)
     try:
         return bounded_time(parsedate_to_datetime(response.headers.get("date", "")).astimezone(UTC))
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -4,8 +4,6 @@ Some stores accept the checksum but ignore it, and rclone even identifies as Ama
 reject a corrupted part (docs/decisions/0013-checksums-of-the-stores.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial

@@ -1,7 +1,5 @@
 """Reads the user's AWS profile with botocore: its settings, and keys from SSO, AssumeRole or a process."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager

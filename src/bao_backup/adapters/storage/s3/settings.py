@@ -1,7 +1,5 @@
 """Reads the AWS settings other than the identity (endpoint, region, CAs) from variables and the profile."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Signs a request with AWS Signature Version 4, using botocore. obstore signs its own requests."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import SimpleNamespace
 from typing import NamedTuple

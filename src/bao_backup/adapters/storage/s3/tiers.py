@@ -3,8 +3,6 @@
 Sources: Amazon S3 API Reference, "ListObjectsV2", "HeadObject", "RestoreObject" and "PutObjectTagging".
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Fetches temporary S3 keys with botocore. The `identity` module chooses their source."""
 
-from __future__ import annotations
-
 import os
 import re
 import ssl
@@ -274,7 +272,7 @@ def _has_expired(token: str) -> bool:
     payload = token.split(".")[1] if token.count(".") == 2 else ""
     try:
         claims = msgspec.json.decode(urlsafe_b64decode(payload + "=" * (-len(payload) % 4)), type=_Claims)
-    except (ValueError, msgspec.MsgspecError):
+    except ValueError, msgspec.MsgspecError:
         return False
     return claims.exp is not None and claims.exp < datetime.now(UTC).timestamp()
 

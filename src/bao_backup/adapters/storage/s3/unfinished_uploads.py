@@ -4,8 +4,6 @@ A killed program leaves an invisible upload behind, which costs money. The libra
 this module sends its own requests.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta

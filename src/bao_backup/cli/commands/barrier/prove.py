@@ -1,7 +1,5 @@
 """`bao-backup prove`: decrypts a whole backup with the keys of its cluster."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 import click

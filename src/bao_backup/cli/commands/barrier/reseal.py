@@ -1,7 +1,5 @@
 """`bao-backup reseal`: copies a backup under new unseal keys."""
 
-from __future__ import annotations
-
 import os
 import secrets
 from base64 import b64encode

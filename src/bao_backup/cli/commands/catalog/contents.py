@@ -1,7 +1,5 @@
 """Prints what a snapshot holds, for `show` and `inspect`."""
 
-from __future__ import annotations
-
 from bao_backup.core.formatting import format_size
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.terminal.output import (

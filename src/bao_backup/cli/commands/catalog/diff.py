@@ -1,7 +1,5 @@
 """`bao-backup diff`: compares two backups without any key."""
 
-from __future__ import annotations
-
 import click
 
 from bao_backup.adapters.system import SystemClock

@@ -1,7 +1,5 @@
 """`bao-backup list --others`: prints the snapshots that other tools stored in the target."""
 
-from __future__ import annotations
-
 from bao_backup.cli.selection.target import (
     OpenTarget,
 )

@@ -1,7 +1,5 @@
 """`bao-backup inspect`: shows the contents of a snapshot, from a file or from the store."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 import click

@@ -1,7 +1,5 @@
 """Lists which backups the unseal keys of the last `prove` open, by comparing key generations."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from bao_backup.cli.selection.target import SelectedBackups

@@ -1,7 +1,5 @@
 """`bao-backup list`: prints the catalog of backups from the store. It needs no manager."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """`bao-backup show`: prints the receipt of one backup, its last checks, and its holds."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
 

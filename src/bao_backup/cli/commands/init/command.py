@@ -1,7 +1,5 @@
 """`bao-backup init`: asks the questions, and writes the files."""
 
-from __future__ import annotations
-
 import os
 from datetime import UTC, datetime
 from pathlib import Path

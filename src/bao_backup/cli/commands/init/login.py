@@ -1,7 +1,5 @@
 """The login step of `init`: finds or prompts for credentials, and tests them against the server."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """`init --production`: asks the questions, shows the plan, and has it carried out."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime

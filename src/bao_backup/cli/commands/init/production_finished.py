@@ -1,7 +1,5 @@
 """What `init --production` says beside a finished set-up. It changes nothing, and never fails."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What `init --production` prints before it changes anything: its plan and its warnings."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from datetime import UTC, datetime

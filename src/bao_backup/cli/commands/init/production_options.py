@@ -1,7 +1,5 @@
 """The options of `init` that belong to --production."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The steps that `init --production` leaves to the user."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from bao_backup.core import shell

@@ -1,7 +1,5 @@
 """The questions of `init --production` about the store: its CA, and the keys of its two users."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from pathlib import Path

@@ -3,8 +3,6 @@
 On a terminal, a prompt is repeated until its answer passes the test.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """`init --production --update-safe`: shows what differs, asks once, and has the safe updated."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from datetime import UTC, datetime

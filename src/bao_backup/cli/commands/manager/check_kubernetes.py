@@ -1,7 +1,5 @@
 """`check --kubernetes`: checks the installation and its documents. Read-only, and needs no manager."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Opens the embedded manager's database from another process."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bao_backup.adapters.local.database import DATABASE_FILE, Access, Database

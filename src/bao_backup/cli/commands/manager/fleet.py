@@ -1,7 +1,5 @@
 """Reads a manager's health from another process: from its state directory, or from the API server."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from contextlib import closing, suppress

@@ -1,7 +1,5 @@
 """`bao-backup health`: one line, and the exit code of a monitoring plugin."""
 
-from __future__ import annotations
-
 import dataclasses
 import time
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Lists the targets of many clusters concurrently for `health`, at a constant cost per cluster."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque

@@ -1,14 +1,11 @@
 """The Kubernetes side of `trigger`, `status` and `health`. It only uses the API server."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from itertools import count
-from typing import TypeVar
 
 import click
 
@@ -59,8 +56,6 @@ from bao_backup.core.run.request import (
     track_request,
 )
 from bao_backup.terminal.output import print_message
-
-T = TypeVar("T")
 
 POLL_INTERVAL = 1.0
 #: A working manager reacts to a request within this many seconds.
@@ -321,7 +316,7 @@ def _to_event_row(body: Json) -> EventRow:
     )
 
 
-def with_api(manager: ManagerSelection, operation: Callable[[KubernetesApi], Awaitable[T]]) -> T:
+def with_api[T](manager: ManagerSelection, operation: Callable[[KubernetesApi], Awaitable[T]]) -> T:
     """Call `operation` with a client for the selected API server, and return its result."""
     # A login program may prompt, so the whole command shares its credentials.
     context = click.get_current_context(silent=True)

@@ -3,15 +3,13 @@
 With `--watch`, the output is refreshed until Ctrl-C.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import closing
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import click
 
@@ -65,8 +63,6 @@ Examples:
   bao-backup status --state /var/lib/bao-backup --output json
   bao-backup status --kubernetes --namespace team-a
 """
-
-T = TypeVar("T")
 
 
 class ClusterView(NamedTuple):
@@ -382,7 +378,7 @@ def _cluster_row(cluster: ClusterView, findings: tuple[Finding, ...], fleet: Fle
     )
 
 
-def poll_and_show(
+def poll_and_show[T](
     fetch: Callable[[], T],
     show: Callable[[T], None],
     change_key: Callable[[T], object],

@@ -1,7 +1,5 @@
 """`bao-backup trigger`: requests an immediate backup from a manager, via its database or Kubernetes."""
 
-from __future__ import annotations
-
 import time
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime

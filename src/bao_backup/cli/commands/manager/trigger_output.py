@@ -1,7 +1,5 @@
 """Prints the progress and result of a backup request, for both managers."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from bao_backup.core.catalog.backups import Trigger

@@ -1,7 +1,5 @@
 """`bao-backup restore`, which users run directly, and the Job of an OpenBaoRestore runs as its executor."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from pathlib import Path

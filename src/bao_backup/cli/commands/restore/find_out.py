@@ -1,7 +1,5 @@
 """`bao-backup restore --find-out`: checks which data a server has after a restore."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import replace

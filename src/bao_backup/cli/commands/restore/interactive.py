@@ -1,7 +1,5 @@
 """A restore that the user starts from the command line, and confirms."""
 
-from __future__ import annotations
-
 import dataclasses
 import os
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Formats an OpenBaoRestore's status for `restore --kubernetes`, with options and commands to paste."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -4,8 +4,6 @@ Rejects the options that an OpenBaoRestore cannot express, and checks the docume
 the OpenBao operator's has fewer fields than ours.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from bao_backup.adapters.kubernetes.api.client import RESTORES, Json, KubernetesApi

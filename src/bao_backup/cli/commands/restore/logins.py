@@ -1,7 +1,5 @@
 """Finds the logins that a restore can use besides its own: the document's for backups, and the shell's."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Formats what the user reads before and after a restore, into running or new servers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """`restore` for a manager on Kubernetes: creates an OpenBaoRestore, and follows it to its end."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """A request to restore, from a Job or the user. The two differ in settings, confirmation and output."""
 
-from __future__ import annotations
-
 import os
 from abc import ABC, abstractmethod
 from collections.abc import Iterator, Sequence

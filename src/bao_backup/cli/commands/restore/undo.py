@@ -3,8 +3,6 @@
 They repeat every option of the restore, except those that are listed here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 

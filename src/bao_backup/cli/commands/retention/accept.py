@@ -1,7 +1,5 @@
 """`bao-backup accept`: lets retention continue after a backup that has shrunk or forked."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import AbstractContextManager
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """`bao-backup discard`: deletes damaged or lost backups, and good ones that retention never would."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Sequence
 from dataclasses import replace

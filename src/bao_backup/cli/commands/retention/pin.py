@@ -1,7 +1,5 @@
 """`bao-backup pin` and `unpin`: protect a backup from retention."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import click

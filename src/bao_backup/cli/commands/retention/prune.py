@@ -1,7 +1,5 @@
 """`bao-backup prune`: applies the retention policy now."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`bao-backup secrets`: the group of commands that work with single secrets of a backup."""
 
-from __future__ import annotations
-
 import click
 
 from bao_backup.cli.commands.secrets.diff import diff_command

@@ -1,7 +1,5 @@
 """`bao-backup secrets diff`: compares the secrets of two backups. Prints values only on request."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from itertools import chain

@@ -1,7 +1,5 @@
 """Formats secrets like `kv get`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from decimal import Decimal
 from typing import Any

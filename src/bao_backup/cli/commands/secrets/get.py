@@ -1,7 +1,5 @@
 """`bao-backup secrets get`: prints one secret of a backup."""
 
-from __future__ import annotations
-
 from base64 import b64encode
 from datetime import datetime
 
@@ -86,5 +84,5 @@ def _print_entry(entry: bytes) -> None:
     """Print a storage entry as indented JSON. Other data is printed as base64."""
     try:
         write_data(msgspec.json.format(entry, indent=2).decode())
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         print_json({"base64": b64encode(entry).decode()})

@@ -1,7 +1,5 @@
 """`bao-backup secrets history`: shows when a secret, a folder or a policy appeared, changed and vanished."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from heapq import merge
 

@@ -1,7 +1,5 @@
 """`bao-backup secrets list`: lists engines and the names of secrets."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 from typing import Any

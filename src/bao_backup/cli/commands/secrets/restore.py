@@ -1,7 +1,5 @@
 """`bao-backup secrets restore`: restores secrets, policies or roles of a backup into a running server."""
 
-from __future__ import annotations
-
 from contextlib import closing
 from dataclasses import replace
 from pathlib import Path

@@ -4,8 +4,6 @@ It handles both single and bulk restores, and suggests the commands that overwri
 compared.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """`bao-backup copy`: copies backups into a secondary target."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`bao-backup download`: downloads a backup into a file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

@@ -1,7 +1,5 @@
 """`bao-backup scrub`: verifies the stored backups that are due, within a byte budget."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`bao-backup verify`: reads stored backups back and verifies them."""
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from collections.abc import Iterable, Sequence

@@ -4,8 +4,6 @@ A rule that only one part of a document uses is defined next to that part. An em
 and is never validated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import timedelta

@@ -6,12 +6,10 @@ visits the fields itself, with readers that are built once from the annotations.
 Kubernetes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from difflib import get_close_matches
 from functools import cache, lru_cache, partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec import NODEFAULT, inspect
@@ -29,8 +27,6 @@ from bao_backup.core.documents.schema.scalars import (
     struct_info,
 )
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
-
-P = TypeVar("P", bound=DocumentPart)
 
 #: Fields of the structs that authors do not write.
 _SKIPPED_FIELDS = ("status", "warnings", "ignored")
@@ -69,7 +65,7 @@ class DocumentReader:
         """Record a problem, unless its path already has one."""
         self._problems.setdefault(path, Problem(path=path, expected=expected))
 
-    def read_part(self, part_type: type[P], value: object, path: str) -> P | None:
+    def read_part[P: DocumentPart](self, part_type: type[P], value: object, path: str) -> P | None:
         """Read an object into a `part_type`. If it is invalid, record its problems and return None."""
         if not isinstance(value, Mapping):
             self.add_problem(path, _add_look_alike_hint("expected an object", value))
@@ -154,7 +150,9 @@ def _suggest_encryption_field(part_type: type[DocumentPart], name: str) -> list[
     return ["target.encryption.recipients"] if target and "encryption" in nested_part_types(target) else []
 
 
-def read_document(document_type: type[P], document: Mapping[str, object], strict_below: Iterable[str]) -> P:
+def read_document[P: DocumentPart](
+    document_type: type[P], document: Mapping[str, object], strict_below: Iterable[str]
+) -> P:
     """Read a decoded YAML or JSON document, without its status.
 
     Args:
@@ -379,7 +377,7 @@ def _read_scalar(
     """Return `parse(value)`. If that fails, record the message `expected` for `path` and return None."""
     try:
         return parse(value)
-    except (ValueError, msgspec.ValidationError):
+    except ValueError, msgspec.ValidationError:
         reader.add_problem(path, _add_look_alike_hint(expected, value))
         return None
 

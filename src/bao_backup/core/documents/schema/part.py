@@ -4,8 +4,6 @@ Types, limits and descriptions are msgspec annotations. The reader (`parsing`) a
 from them. Runs load this module without either.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Annotated, ClassVar, Self
 

@@ -5,8 +5,6 @@ the API server's expression language. Fields have their names in documents ("sec
 "secretRef.name" names a nested field. An absent field has its default.
 """
 
-from __future__ import annotations
-
 import re
 from abc import abstractmethod
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ Unambiguous alternative spellings, such as "10MiB" or "GCS", are accepted here a
 `struct_info` caches the msgspec type information that both are built from.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from datetime import datetime

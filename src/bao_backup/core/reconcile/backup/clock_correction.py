@@ -3,8 +3,6 @@
 Without the correction no slot would be due until the clock reaches the wrongly recorded time.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The manager's limit on concurrent runs, with a first-come, first-served queue."""
 
-from __future__ import annotations
-
 from itertools import islice
 
 from bao_backup.core.documents.status import BackupStatus

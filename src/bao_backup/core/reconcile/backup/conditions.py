@@ -10,8 +10,6 @@ the cause may be transient, as when an autoscaler adds a node. If it persists, t
 have its own. `EncryptionStopped` is maintained with them.
 """
 
-from __future__ import annotations
-
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import BackupStatus, Condition
 from bao_backup.core.documents.target import SKIP_VERIFY_WARNING

@@ -8,8 +8,6 @@ A check that did not pass is repeated after each good backup, since a login or a
 a change of the document. The backup itself proves less than the check does.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import msgspec

@@ -1,7 +1,5 @@
 """The mutable state that the steps of one cluster's reconcile share."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

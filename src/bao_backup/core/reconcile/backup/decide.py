@@ -4,8 +4,6 @@
 the whole state. Run names are derived from the slot, so starting a run is idempotent.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace

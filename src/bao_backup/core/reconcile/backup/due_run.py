@@ -1,7 +1,5 @@
 """Decides which run is due now: a slot, the retry of a slot, or a manual request."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from bao_backup.core.catalog.backups import Trigger

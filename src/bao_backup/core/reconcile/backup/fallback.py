@@ -1,7 +1,5 @@
 """Retries a slot on a fallback target if the primary target fails, and records that in the status."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from bao_backup.core.documents.status import Attempt, EarlierFailure

@@ -4,8 +4,6 @@
 so it raises no alarm and ends none. `BackupStatus.restorable` says what a restore would find instead.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from msgspec.structs import replace

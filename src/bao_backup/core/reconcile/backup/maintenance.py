@@ -4,8 +4,6 @@
 maintenance run at a time.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace

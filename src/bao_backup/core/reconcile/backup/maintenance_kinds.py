@@ -11,8 +11,6 @@ Each kind is a row of `MAINTENANCE_KINDS`. To add one:
 The managers, the metrics, the condition, the events and the CRD are derived from these.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from functools import partial

@@ -5,8 +5,6 @@ a drill on a laptop may use another server, and no canaries. Scrubs and drills a
 backup alone retries neither.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from msgspec.structs import replace

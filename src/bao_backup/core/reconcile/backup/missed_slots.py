@@ -1,7 +1,5 @@
 """Tracks changes of the schedule, and records missed slots as failures."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace

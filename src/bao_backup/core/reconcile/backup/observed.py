@@ -1,10 +1,7 @@
 """The input and output of the manager's decision about one cluster."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from enum import StrEnum
-from typing import Generic, TypeVar
 
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.encryption_requests import unmet_requests
@@ -12,10 +9,6 @@ from bao_backup.core.documents.status import BackupStatus, OperationLock, StartR
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.values import Value
-
-#: The type of the status, and of the actions.
-S = TypeVar("S")
-A = TypeVar("A")
 
 
 class RunState(StrEnum):
@@ -193,7 +186,7 @@ class RecordEvent(Value, frozen=True, kw_only=True, tag=True):
 Action = StartRun | StartTask | DeleteRun | ClearTrigger | ProbeHealth | RecordEvent
 
 
-class Decision(Value, Generic[S, A], frozen=True, kw_only=True):
+class Decision[S, A](Value, frozen=True, kw_only=True):
     """The status to write, and then the actions to take, in order.
 
     A crash between the two is harmless: the next decision finds the status without its effect, and

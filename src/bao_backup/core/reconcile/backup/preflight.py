@@ -4,8 +4,6 @@ Restores share two parts: detecting from the document that the OpenBao operator 
 cluster, and finding out whether a restore holds the operation lock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from bao_backup.core.catalog.backups import Trigger

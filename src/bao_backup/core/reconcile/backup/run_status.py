@@ -1,7 +1,5 @@
 """Records the result of a run in the status."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime, timedelta
 

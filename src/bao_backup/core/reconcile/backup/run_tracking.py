@@ -1,7 +1,5 @@
 """Tracks the current attempt's run, which may have finished, been lost, or never started."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from msgspec.structs import replace

@@ -7,8 +7,6 @@ again. The phase Running, with the run's uid, is written before the run is relea
 never another run. A restore that could not begin within a day fails.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Builds the final status of a restore: what happened, how to undo it, and what to do next."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from msgspec.structs import replace

@@ -5,8 +5,6 @@ restore from its safety backup. The manager adds them because the run knows its 
 one Service stands for all of them.
 """
 
-from __future__ import annotations
-
 from datetime import UTC
 
 from bao_backup.core import shell

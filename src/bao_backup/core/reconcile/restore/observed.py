@@ -1,7 +1,5 @@
 """The state of one OpenBaoRestore at one moment, and the actions on it."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Decides whether a restore must wait: it never runs concurrently with another operation on its cluster."""
 
-from __future__ import annotations
-
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState

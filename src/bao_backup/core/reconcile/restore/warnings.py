@@ -3,8 +3,6 @@
 An OpenBaoRestore has them in a condition, one on each line: the OpenBao operator's CRD drops our fields.
 """
 
-from __future__ import annotations
-
 import re
 
 from bao_backup.core import shell

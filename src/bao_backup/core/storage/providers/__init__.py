@@ -4,8 +4,6 @@ Code that depends on a target's provider reads that record instead of comparing 
 explains how to add a provider. Start with `facts`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 

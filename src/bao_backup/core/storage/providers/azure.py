@@ -1,7 +1,5 @@
 """Azure Blob Storage."""
 
-from __future__ import annotations
-
 from bao_backup.core.storage.providers.facts import ProviderFacts, StoreTraits
 
 AZURE = ProviderFacts(

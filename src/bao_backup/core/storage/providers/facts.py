@@ -1,7 +1,5 @@
 """The record that describes a provider."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """A folder: on a local disk or a mounted volume."""
 
-from __future__ import annotations
-
 from bao_backup.core.storage.providers.facts import ProviderFacts
 
 _UNSUPPORTED_REASON = "folders do not support this option"

@@ -1,7 +1,5 @@
 """Google Cloud Storage."""
 
-from __future__ import annotations
-
 from bao_backup.core.storage.providers.facts import ProviderFacts, StoreTraits
 
 GCS = ProviderFacts(

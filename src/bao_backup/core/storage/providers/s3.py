@@ -1,7 +1,5 @@
 """Amazon S3 and S3-compatible stores."""
 
-from __future__ import annotations
-
 from bao_backup.core.storage.providers.facts import ProviderFacts, StoreTraits
 
 #: The region of a target that names none. The CRD writes it into documents.

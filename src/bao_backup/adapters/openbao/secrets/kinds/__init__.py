@@ -4,8 +4,6 @@ Each has a module here and an entry in `KINDS`. Start with their base classes in
 `core/secrets/api_paths.py` provides their paths for `secrets list` and `history`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from bao_backup.adapters.openbao.secrets.engine_parts import EngineKind

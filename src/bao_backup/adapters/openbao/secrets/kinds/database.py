@@ -4,8 +4,6 @@ Everything is read from storage records, since no API returns a connection's pas
 quote the server, because a driver's error may contain the password.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The configuration of KV engines and auth methods, which --enable restores before secrets and roles."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 Everything is read from storage records. The API cannot import a certificate that is not revoked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import timedelta
 from typing import Any

@@ -5,8 +5,6 @@ the subject key ID of a key. `Signers` finds the CA that issued a certificate. L
 signature, and never relies on the name alone.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -114,7 +112,7 @@ def _decode_key(plaintext: bytes) -> dict[str, Any] | None:
         # Only the public half is used, and the server checks the key. Testing its primes takes seconds.
         pem = str(record.get("private_key")).encode()
         public_key = load_pem_private_key(pem, None, unsafe_skip_rsa_key_validation=True).public_key()
-    except (ValueError, TypeError, UnsupportedAlgorithm):
+    except ValueError, TypeError, UnsupportedAlgorithm:
         return None
     subject_key_id = x509.SubjectKeyIdentifier.from_public_key(public_key).digest.hex(":")  # type: ignore[arg-type]
     return fields | {"subject_key_id": subject_key_id, "pem_bundle": record["private_key"]}
@@ -296,7 +294,7 @@ def _has_signed(issuer: x509.Certificate, certificate: x509.Certificate) -> bool
         certificate.verify_directly_issued_by(issuer)
     except InvalidSignature:
         return False
-    except (UnsupportedAlgorithm, TypeError, ValueError):  # another type of key, or an unknown algorithm
+    except UnsupportedAlgorithm, TypeError, ValueError:  # another type of key, or an unknown algorithm
         key_id = _key_id(issuer, x509.SubjectKeyIdentifier)
         return key_id is not None and key_id == _key_id(certificate, x509.AuthorityKeyIdentifier)
     return True
@@ -306,7 +304,7 @@ def _same_key(first: x509.Certificate, second: x509.Certificate) -> bool:
     """Return whether two certificates have the same public key, falling back to their key IDs."""
     try:
         return first.public_key() == second.public_key()
-    except (UnsupportedAlgorithm, ValueError):
+    except UnsupportedAlgorithm, ValueError:
         key_id = _key_id(first, x509.SubjectKeyIdentifier)
         return key_id is not None and key_id == _key_id(second, x509.SubjectKeyIdentifier)
 
@@ -316,5 +314,5 @@ def _key_id(
 ) -> bytes | None:
     try:
         return certificate.extensions.get_extension_for_class(extension).value.key_identifier
-    except (x509.ExtensionNotFound, ValueError):
+    except x509.ExtensionNotFound, ValueError:
         return None

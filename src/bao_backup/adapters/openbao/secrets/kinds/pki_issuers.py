@@ -1,7 +1,5 @@
 """The issuers of a PKI engine, and their chains."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

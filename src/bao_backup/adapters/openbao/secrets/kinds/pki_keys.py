@@ -1,7 +1,5 @@
 """The private keys of a PKI engine."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace

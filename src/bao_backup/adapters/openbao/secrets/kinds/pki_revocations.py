@@ -1,7 +1,5 @@
 """The revoked certificates of a PKI engine, and its CRLs. No API can restore the time of a revocation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
@@ -189,7 +187,7 @@ class Revocations(EnginePart):
             try:
                 record = msgspec.json.decode(text, type=_Record)
                 certificate = x509.load_der_x509_certificate(record.certificate_bytes)
-            except (msgspec.DecodeError, ValueError):
+            except msgspec.DecodeError, ValueError:
                 yield name, None, ""
                 continue
             if signers.find_id(certificate) not in revoked:

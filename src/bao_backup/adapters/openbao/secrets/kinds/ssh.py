@@ -3,8 +3,6 @@
 Vault has one CA. OpenBao has several issuers, which get new IDs on import, so they are matched by public key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 

@@ -4,8 +4,6 @@
 Only the number of the key's type may need a translation.
 """
 
-from __future__ import annotations
-
 import hmac
 from base64 import b64encode
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -241,7 +239,7 @@ class Keys(EnginePart):
             archived = msgspec.json.decode(archive, type=_Archive)
             fields = msgspec.json.decode(policy, type=dict[str, msgspec.Raw])  # keys have huge numbers
             settings = {flag: msgspec.json.decode(fields[flag]) for flag in _FLAGS}
-        except (msgspec.DecodeError, KeyError):
+        except msgspec.DecodeError, KeyError:
             return unknown_format_item(name)
         all_versions = dict(enumerate(archived.keys, key.min_available_version)) | key.keys
         if key.archive_version != key.latest_version or key.latest_version not in all_versions:
