@@ -3,8 +3,6 @@
 import gc
 import os
 import signal
-import ssl
-import sys
 from collections.abc import Iterator
 
 import pytest
@@ -99,33 +97,3 @@ def pytest_sessionfinish() -> None:
     for child in executors._detached_children:
         child.kill()
         child.wait()
-
-
-def pytest_configure(config: pytest.Config) -> None:
-    """Do not fail a test for a socket that Python itself leaves to the garbage collector.
-
-    The Python versions below do that if the peer resets a connection just before `wrap_socket` (CPython's
-    gh-113280). Such a socket has no remote address. Every other unclosed socket is still an error.
-    """
-    version = tuple(sys.version_info[:3])
-    if version < (3, 11, 8) or (3, 12) <= version < (3, 12, 2):
-        config.addinivalue_line(
-            "filterwarnings", "ignore:unclosed <ssl.SSLSocket (?!.*raddr):ResourceWarning"
-        )
-
-
-@pytest.fixture
-def _strict_tls_defaults(monkeypatch):
-    """Give the default TLS context the flags of the least tolerant Python versions.
-
-    Since 3.13, it enforces RFC 5280. Before 3.13, it trusts no intermediate CA without its root.
-    """
-    create_default_context = ssl.create_default_context
-
-    def create_strict_context(*arguments, **options):
-        context = create_default_context(*arguments, **options)
-        context.verify_flags |= ssl.VERIFY_X509_STRICT
-        context.verify_flags &= ~ssl.VERIFY_X509_PARTIAL_CHAIN
-        return context
-
-    monkeypatch.setattr(ssl, "create_default_context", create_strict_context)

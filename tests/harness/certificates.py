@@ -18,7 +18,7 @@ LOOPBACK = ("localhost", "127.0.0.1")
 
 
 class Quirk(StrEnum):
-    """A kind of CA that kubectl accepts, but the default TLS context of some Python versions does not."""
+    """An unusual kind of CA that kubectl accepts."""
 
     #: As on MicroK8s.
     NO_KEY_USAGE = "no key usage"

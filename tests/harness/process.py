@@ -258,8 +258,6 @@ class ServerProcess(Running):
             return True
         if isinstance(process, forks.Forked):
             return process.has_ended()
-        if not hasattr(os, "waitid"):  # macOS has it since Python 3.13
-            return process.poll() is not None
         # Check without reaping: until the process is reaped, its pid and process group cannot be reused.
         return os.waitid(os.P_PID, process.pid, os.WEXITED | os.WNOWAIT | os.WNOHANG) is not None
 

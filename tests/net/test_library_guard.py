@@ -85,11 +85,10 @@ def test_a_guarded_library_trusts_ssl_cert_file_and_requests_ca_bundle(variable,
         assert apprise.Apprise.instantiate(f"{url}?verify=no").notify("text")
 
 
-@pytest.mark.usefixtures("_strict_tls_defaults")
 @pytest.mark.parametrize("mode", ["starttls", "ssl"])
 @pytest.mark.parametrize("quirk", Quirk)
 def test_a_mail_server_with_an_unusual_ca_is_accepted_only_with_that_ca(quirk, mode, monkeypatch, tmp_path):
-    """Outside `enforce_network_rules`, Python's own defaults still apply."""
+    """Outside `enforce_network_rules`, Python's own defaults still apply, which trust an intermediate CA."""
     authority = Authority(tmp_path, quirk=quirk)
 
     def send():
@@ -101,7 +100,7 @@ def test_a_mail_server_with_an_unusual_ca_is_accepted_only_with_that_ca(quirk, m
         with enforce_network_rules(60):
             assert not send()
         monkeypatch.setenv("SSL_CERT_FILE", str(authority.ca_file))
-        assert not send()
         with enforce_network_rules(60):
             assert send()
-    assert len(mailbox.accepted) == 1
+        assert len(mailbox.accepted) == 1
+        assert bool(send()) == (quirk is Quirk.INTERMEDIATE)

@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
+from itertools import batched
 from typing import NamedTuple
 
 from bao_backup import __version__
@@ -143,8 +144,8 @@ def discard_backups(
         for target in request.targets:
             # Oldest first, so that an interrupted command keeps the newest backups.
             in_target = [deletion for deletion in reversed(deletions) if deletion.target is target]
-            for start in range(0, len(in_target), BATCH_SIZE):
-                _delete_batch(request, in_target[start : start + BATCH_SIZE], outcome, context)
+            for batch in batched(in_target, BATCH_SIZE, strict=False):
+                _delete_batch(request, batch, outcome, context)
     except BaoBackupError as error:
         errors.insert(0, error)
     return outcome

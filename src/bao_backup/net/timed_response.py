@@ -31,7 +31,7 @@ class TimedResponse(HTTPResponse):
 
     def _read_next_chunk_size(self) -> int:
         size: int = super()._read_next_chunk_size()  # type: ignore[misc]
-        if size < 0:  # some releases of Python would read to the end, whatever the limit is
+        if size < 0:  # http.client would read to the end, whatever the limit is
             raise ValueError("the response has a negative chunk size")
         return size
 

@@ -35,7 +35,7 @@ def create_kubernetes_tls_context(ca_file: str | None, *, unverified: bool = Fal
 
 
 def apply_tls_policy(context: ssl.SSLContext, *, unverified: bool = False) -> ssl.SSLContext:
-    """Configure and return a context, so that it verifies like obstore on every Python version.
+    """Configure and return a context, so that it verifies like obstore.
 
     The context requires TLS 1.2 or later. It accepts an intermediate CA as a trust anchor, and a private CA
     without the extensions that RFC 5280 requires. `unverified` disables certificate verification.
@@ -76,7 +76,7 @@ def parse_validity_periods(pem: str) -> tuple[Validity, ...]:
 
 def chain_validity_periods(connection: ssl.SSLSocket) -> tuple[Validity, ...]:
     """Return the validity periods of the peer's verified chain, which OpenSSL has already parsed."""
-    # SSLSocket exposes the chain only since Python 3.13; the underlying object since 3.10.
+    # SSLSocket's own method returns only DER, and parsing that would load cryptography into every run.
     chain = connection._sslobj.get_verified_chain() or ()  # type: ignore[attr-defined]  # noqa: SLF001
     infos = (certificate.get_info() for certificate in chain)
     return tuple(

@@ -2,7 +2,7 @@
 
 import tempfile
 from collections.abc import Iterator
-from itertools import islice
+from itertools import batched
 from types import TracebackType
 from typing import Self
 
@@ -72,7 +72,7 @@ class KeyList:
             self._file.seek(0)
         except OSError as error:
             raise _temporary_file_error(error) from error
-        while lines := list(islice(self._file, BATCH_SIZE)):
+        for lines in batched(self._file, BATCH_SIZE, strict=False):
             parts = (line.decode().removesuffix("\n").split(" ", 1) for line in lines)
             yield [(int(size), key) for size, key in parts]
 

@@ -82,10 +82,7 @@ def test_the_last_chunk_ends_a_snapshot_stream_although_the_connection_stays_ope
 
 
 def test_a_snapshots_small_http_chunks_are_merged_into_chunks_of_up_to_1_mib(tmp_path: Path) -> None:
-    """The server sends 80 chunks of 32 KiB.
-
-    `deploy/test_newest_python.py` covers Python 3.14 and later, which read more chunks with the headers.
-    """
+    """The server sends 80 chunks of 32 KiB, and http.client reads several of them with the headers."""
     part = bytes(range(256)) * 128
     answer = CHUNKED + (b"8000\r\n" + part + b"\r\n") * 80 + b"0\r\n\r\n"
     with ScriptedServer({PATH: Script((answer,))}) as server:

@@ -1,17 +1,13 @@
 """A document that is nested more deeply than Python parses by default."""
 
 import json
-import sys
 
 import pytest
 from tests.cluster.commands.test_manager import rows, status
 from tests.cluster.operator.site import CLUSTERS, Site
 from tests.harness import client
 
-pytestmark = [
-    pytest.mark.servers,
-    pytest.mark.skipif(sys.version_info[:2] == (3, 12), reason="Python 3.12 reads nothing deeper than 1,500"),
-]
+pytestmark = pytest.mark.servers
 #: The API server accepts 10,000 levels, but is slow at that depth.
 DEPTH = 2_000
 

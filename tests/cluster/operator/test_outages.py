@@ -14,15 +14,7 @@ from tests.harness.kubernetes.api_watches import Loss
 
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished
 
-#: If the API server dies during a TLS handshake of the harness, asyncio (Python 3.11) leaves the connection
-#: open, and warns about it on garbage collection.
-pytestmark = [
-    pytest.mark.servers,
-    pytest.mark.filterwarnings(
-        "ignore:Exception ignored in. <(socket|function _SelectorTransport)"
-        ":pytest.PytestUnraisableExceptionWarning"
-    ),
-]
+pytestmark = pytest.mark.servers
 
 KINDS = ("openbaoclusters", "openbaorestores", "jobs")
 

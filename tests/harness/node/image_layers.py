@@ -13,6 +13,7 @@ import sysconfig
 import tarfile
 import tempfile
 from importlib import metadata
+from itertools import batched
 from pathlib import Path
 
 #: Where Python and its shared libraries are installed in the image.
@@ -22,7 +23,7 @@ PYTHON = f"python{sys.version_info.major}.{sys.version_info.minor}"
 SITE_PACKAGES = f"{LIBRARIES}/{PYTHON}/site-packages"
 #: Parts of the standard library that no program needs, and the folders of third-party packages.
 _LEFT_OUT = {
-    *("test", "tests", "idlelib", "turtledemo", "tkinter", "ensurepip", "lib2to3", "pydoc_data"),
+    *("test", "tests", "idlelib", "turtledemo", "tkinter", "ensurepip", "pydoc_data"),
     *("site-packages", "dist-packages"),
     f"config-{sys.version_info.major}.{sys.version_info.minor}-{platform.machine()}-linux-gnu",
 }
@@ -164,8 +165,8 @@ def add_libraries(layer: Layer, programs: list[Path]) -> None:
 
 def _libraries(programs: list[Path]) -> set[Path]:
     found: set[Path] = set()
-    for start in range(0, len(programs), 100):
-        command = ["ldd", *map(str, programs[start : start + 100])]
+    for batch in batched(programs, 100, strict=False):
+        command = ["ldd", *map(str, batch)]
         # ldd exits with 1 if any of the programs is statically linked.
         output = subprocess.run(command, capture_output=True, text=True, check=False).stdout
         found |= {Path(path) for path in re.findall(r"^\s+(?:\S+ => )?(/\S+) \(0x", output, re.MULTILINE)}

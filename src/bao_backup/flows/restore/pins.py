@@ -5,6 +5,7 @@ They are the restored backup, which shows what the restore undid, and the last b
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
+from itertools import batched
 
 from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.receipt import Receipt
@@ -40,8 +41,8 @@ def choose_pins(
             return None
 
     def receipts() -> Iterator[Receipt]:
-        for start in range(0, len(good), CONCURRENCY):
-            yield from find_concurrently(receipt_of, good[start : start + CONCURRENCY]).values()
+        for keys in batched(good, CONCURRENCY, strict=False):
+            yield from find_concurrently(receipt_of, keys).values()
 
     def is_restored(receipt: Receipt | None) -> bool:
         return receipt is not None and receipt.plain.sha256 == restored.contents.sha256

@@ -7,7 +7,7 @@ no state: after any interruption, the next plan contains what is left to do.
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from itertools import groupby, islice
+from itertools import batched, groupby
 
 import msgspec
 
@@ -218,9 +218,9 @@ class BulkRestore:
         )
         examples: list[str] = []
         missing_count = 0
-        while batch := [*dict.fromkeys(islice(required, _CAPABILITY_BATCH_SIZE))]:
+        for batch in batched(required, _CAPABILITY_BATCH_SIZE, strict=False):
             self._context.cancellation.raise_if_cancelled()
-            missing = self._destination.missing_capabilities(batch)
+            missing = self._destination.missing_capabilities([*dict.fromkeys(batch)])
             examples += map(str, missing[: _MAX_LISTED_CAPABILITIES - len(examples)])
             missing_count += len(missing)
         if missing_count:

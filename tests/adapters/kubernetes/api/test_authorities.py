@@ -19,7 +19,6 @@ from bao_backup.adapters.kubernetes.api.connection import IN_POD_VARIABLE, conne
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.kubernetes import KubernetesUnreachableError
 
-pytestmark = pytest.mark.usefixtures("_strict_tls_defaults")
 OBJECT = {"metadata": {"name": "bao"}}
 
 

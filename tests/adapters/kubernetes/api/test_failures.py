@@ -2,7 +2,6 @@
 
 import asyncio
 import socket
-import sys
 from collections.abc import Callable, Coroutine
 from typing import Any
 
@@ -117,7 +116,6 @@ def test_a_response_that_is_not_a_json_object_fails_as_unreachable(body: bytes) 
     assert type(failing(broken)) is KubernetesUnreachableError
 
 
-@pytest.mark.skipif(sys.version_info[:2] == (3, 12), reason="Python 3.12 reads nothing deeper than 1,500")
 def test_a_response_nested_9000_levels_deep_is_parsed() -> None:
     """Documents may be nested as deeply as the Kubernetes API server accepts."""
 

@@ -44,7 +44,7 @@ def without_key_usage(authority, issuer):
 def test_a_private_root_or_intermediate_ca_without_key_usage_is_trusted_by_both_clients(tmp_path, issuer):
     """The clients are the storage library's and our own.
 
-    By default, Python refuses such a root since 3.13, and an intermediate CA before 3.13.
+    By default, Python refuses such a root.
     """
     authority = Authority(tmp_path, "ours")
     keys = KEYS | {"caCert": without_key_usage(authority, issuer)}

@@ -46,8 +46,8 @@ MIN_WATCH_SECONDS = 5.0
 MAX_MESSAGE_LENGTH = 400
 _WATCH_HINT = "check the API server, and that any proxy in front of it supports streaming responses"
 _ACCEPT_METADATA_ONLY = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
-#: The API server accepts JSON nested 10,000 deep. Python's default recursion limit is 1,000, and one such
-#: document would make the whole list unreadable.
+#: The API server accepts JSON nested 10,000 deep. Python's default recursion limit is 1,000, so the checks
+#: that walk a document would fail on such a one.
 RECURSION_LIMIT = 12_000
 
 #: Each kind is a pair of API version and plural resource name.

@@ -120,7 +120,7 @@ class HttpSnapshot:
         """Fill `buffer` with the bytes that http.client read past the headers. Returns their count."""
         if self._response.isclosed():
             return 0  # closed before the first read
-        # Take all that http.client has read ahead, 128 KiB since Python 3.14. The socket has only the rest.
+        # Take all that http.client has read ahead, up to 128 KiB. The socket has only the rest.
         read_ahead = self._response.fp.read1(len(buffer))
         buffer[: len(read_ahead)] = read_ahead
         return len(read_ahead)

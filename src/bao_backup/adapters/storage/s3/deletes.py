@@ -8,6 +8,7 @@ import base64
 import hashlib
 from collections.abc import Callable, Sequence
 from functools import partial
+from itertools import batched
 from xml.etree import ElementTree as ET
 from xml.sax.saxutils import escape
 
@@ -56,8 +57,8 @@ class S3Deleter:
         except StorageError as error:
             return dict.fromkeys(keys, error)
         unlocked_keys = [key for key in keys if key not in errors]
-        for start in range(0, len(unlocked_keys), MAX_KEYS_PER_REQUEST):
-            errors |= self._delete_batch(unlocked_keys[start : start + MAX_KEYS_PER_REQUEST], delete_one)
+        for batch in batched(unlocked_keys, MAX_KEYS_PER_REQUEST, strict=False):
+            errors |= self._delete_batch(batch, delete_one)
         return errors
 
     def delete_if_unchanged(self, stored: Stored) -> None:
