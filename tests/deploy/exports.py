@@ -34,14 +34,14 @@ def base_layer(architecture: str) -> Layer:
     """Return Python as the official image installs it."""
     return {
         "usr/local/bin/python": Link("python3"),
-        "usr/local/bin/python3": Link("python3.13"),
-        "usr/local/bin/python3.13": elf(architecture),
+        "usr/local/bin/python3": Link("python3.15"),
+        "usr/local/bin/python3.15": elf(architecture),
     }
 
 
 def program_layer(architecture: str) -> Layer:
     """Return the virtual environment that the builder adds."""
-    packages = "opt/bao-backup/lib/python3.13/site-packages"
+    packages = "opt/bao-backup/lib/python3.15/site-packages"
     return {
         "opt/bao-backup/bin/python": Link("/usr/local/bin/python"),
         f"{packages}/msgspec/_core.cpython-313-{architecture}-linux-gnu.so": elf(architecture),

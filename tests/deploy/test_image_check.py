@@ -74,7 +74,7 @@ def test_an_image_without_python_and_the_library_fails_for_both(tmp_path):
 
 def test_a_python_that_is_not_an_elf_file_fails(tmp_path):
     platform, layers = ARM64
-    damaged = {"usr/local/bin/python3.13": b"#!/b" + elf("arm64")[4:]}
+    damaged = {"usr/local/bin/python3.15": b"#!/b" + elf("arm64")[4:]}
     (problem,) = problems_of(tmp_path, AMD64, (platform, [*layers, damaged]))
     assert str(PYTHON) in problem
 

@@ -62,7 +62,7 @@ REFUSED: list[tuple[dict[str, Any], str]] = [
     *(
         (mounted_at(path), f"{J}.volumeMounts[0].mountPath")
         for path in (
-            "/opt/bao-backup/lib/python3.13/site-packages/bao_backup", "/opt", "/usr/lib",
+            "/opt/bao-backup/lib/python3.15/site-packages/bao_backup", "/opt", "/usr/lib",
             "/etc/ld.so.preload", "/etc/ssl/openssl.cnf", "//usr/lib", "/./usr/lib",
             "/etc/ssl/certs/../openssl.cnf",
         )

@@ -23,7 +23,7 @@ from tests.harness.node.sandbox import sandboxed
 
 #: The image of the manager and of its runs.
 NAME = "localhost/bao-backup:test"
-#: The base image that the tests use in place of `python:3.13-slim`.
+#: The base image that the tests use in place of `python:3.15-slim`.
 BASE = "localhost/python:test"
 PROJECT = Path(__file__).resolve().parents[3]
 #: The build takes its wheels from the tests' cache, whichever package index this machine uses.
