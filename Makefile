@@ -28,14 +28,23 @@
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
-# Prefer the environment's Python, then the system's: pyenv's unoptimised builds are about a quarter slower.
-USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 16))
-PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
-  $$each -c '$(USABLE)' 2>/dev/null && echo $$each && exit; done; echo python3)
+NEWEST := $(VENV)/newest
+# Prefer the environment's Python, then the one that .python-version names. In this folder, pyenv runs no other
+# version, even if it lacks that one, so the search is repeated outside.
+USABLE := import ensurepip, sys; sys.exit(1) if sys.version_info < (3, 14) else print(sys.executable)
+ifndef PYTHON
+PYTHON := $(shell for folder in . /; do for name in "$(CURDIR)/$(BIN)/python" python3.14 python3.15 python3; do \
+  (cd $$folder && "$$name" -c '$(USABLE)') 2>/dev/null && exit; done; done; echo python3)
+endif
+VERSION_OF = $(shell "$(1)" -c 'import sys; print(sys.version_info[:2])' 2>/dev/null)
+# The environment is rebuilt if it has another Python version, or its Python is gone.
+ifneq ($(call VERSION_OF,$(PYTHON)),$(or $(call VERSION_OF,$(BIN)/python),none))
+REBUILD := rebuild
+endif
 # macOS has GNU make 3.81, which lacks --output-sync.
 SIDE_BY_SIDE = $(MAKE) --no-print-directory -j5 $(if $(filter output-sync,$(.FEATURES)),--output-sync=target)
 PYTEST = $(BIN)/pytest -q --run-name=$@ --durations=20 $(PART) $(OPTIONS)
-QUICK_TESTS = $(BIN)/pytest -q --run-name=$@ --part=quick -n auto --maxprocesses 4 --dist worksteal \
+QUICK_TESTS = pytest -q --run-name=$@ --part=quick -n auto --maxprocesses 4 --dist worksteal \
   -o tmp_path_retention_policy=failed $(OPTIONS)
 # The tests on a control plane whose pods are simulated by a stand-in.
 WITH_STAND_IN := tests/cluster/commands tests/cluster/operator tests/cluster/restores \
@@ -51,18 +60,24 @@ CACHE := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/bao-backup
 export PIP_CACHE_DIR ?= $(CACHE)/pip
 export UV_CACHE_DIR ?= $(CACHE)/uv
 
-.PHONY: demo test test-all test-ci test-rest coverage packages slow-tests test-fast test-servers test-store test-cluster test-operator test-node test-install check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image check-image notes lock clean
+.PHONY: rebuild demo test test-newest test-all test-ci test-rest coverage packages slow-tests test-fast test-servers test-store test-cluster test-operator test-node test-install check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image check-image notes lock clean
 
 demo: $(INSTALLED)
 	@$(BIN)/python -m demo
 
 test: $(INSTALLED)
 	@$(BIN)/python -m tests.harness.build --quick
-	@$(QUICK_TESTS)
+	@$(BIN)/$(QUICK_TESTS)
+
+# The quick tests once more, on the Python that the image and the Debian package ship. It comes with the servers.
+test-newest: servers
+	@python="$$($(BIN)/python -c 'from tests.harness import build; print(build.binary("python3"))')" \
+	  && $(MAKE) --no-print-directory VENV=$(NEWEST) PYTHON="$$python" $(NEWEST)/.installed
+	$(NEWEST)/bin/$(QUICK_TESTS)
 
 # Five parts run at once, so that no core idles while tests wait. The parts that wait most come first. The last
 # ones can start while the servers are being installed; the others start as slots become free.
-REST := test-node test-operator test-servers test-fast test-install lint
+REST := test-node test-operator test-servers test-fast test-install test-newest lint
 
 OF_REPEATS := "repeats, which \"make test-all\" runs."
 
@@ -82,13 +97,12 @@ passed-%: %
 	@touch "$${PASSED:?}/$*"
 
 # These are not measured: another Python version has other branches, and the import tests would see coverage.py's
-# imports. The figure is printed even if a test fails: on Python 3.11, a thread can fail to start while another
-# one installs its tracer.
-UNMEASURED := tests/deploy/test_newest_python.py tests/executor/test_imports.py
+# imports. The figure is printed even if a test fails.
+UNMEASURED := tests/executor/test_imports.py
 coverage: packages servers
 	rm -rf build/coverage && mkdir -p -m 777 build/coverage
 	-COVERAGE_PROJECT="$(CURDIR)" COVERAGE_PROCESS_START="$(CURDIR)/pyproject.toml" \
-	  $(MAKE) test-all REST="$(filter-out lint test-node,$(REST))" \
+	  $(MAKE) test-all REST="$(filter-out lint test-node test-newest,$(REST))" \
 	  OPTIONS="--label-coverage --timeout=3000 $(addprefix --ignore ,$(UNMEASURED))"
 	$(BIN)/python -m tools.kept_coverage
 
@@ -119,7 +133,7 @@ test-install: servers
 	$(PYTEST) tests/cluster $(addprefix --ignore ,$(WITH_STAND_IN) $(WITH_NODE))
 
 check: lint
-	$(QUICK_TESTS) -m "not servers"
+	$(BIN)/$(QUICK_TESTS) -m "not servers"
 
 slow-tests: packages $(INSTALLED)
 	$(BIN)/pytest -q -m "not servers and not thorough" -n 2 --dist worksteal --write-slow-tests
@@ -245,11 +259,11 @@ lock: $(INSTALLED)
 	done
 	$(BIN)/python -m tests.harness.conda
 
-$(INSTALLED): requirements/installer.lock requirements/dev.lock pyproject.toml
-	@"$(PYTHON)" -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
-	  || { echo "bao-backup needs Python 3.11 or later; name one: make PYTHON=python3.12 $(MAKECMDGOALS)" >&2; exit 1; }
+$(INSTALLED): requirements/installer.lock requirements/dev.lock pyproject.toml $(REBUILD)
+	@"$(PYTHON)" -c '$(USABLE)' >/dev/null 2>&1 || { echo "bao-backup needs Python 3.14 or later, with venv." \
+	  "See docs/how-to/install.md, or name one: make PYTHON=/path/to/python3.15 $(MAKECMDGOALS)" >&2; exit 1; }
 	@echo "installing into $(VENV) (once)"
-	@"$(PYTHON)" -m venv $(VENV)
+	@$(if $(REBUILD),"$(PYTHON)" -m venv --clear $(VENV))
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/installer.lock
 	@$(BIN)/python -m tools.installer requirements/dev.lock
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .

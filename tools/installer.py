@@ -1,6 +1,6 @@
 """Installs a lock file with uv, which takes seconds where pip takes a minute. Falls back to pip.
 
-python -m tools.installer LOCK [FOLDER [PYTHON]]    without FOLDER, into this Python's environment
+python -m tools.installer LOCK [FOLDER]    without FOLDER, into this Python's environment
 """
 
 import os
@@ -27,15 +27,15 @@ def pip_has_own_source() -> bool:
     return bool(_OWN_SOURCE.search(settings))
 
 
-def main(lock: str, folder: str = "", python: str = sys.executable) -> int:
+def main(lock: str, folder: str = "") -> int:
     """Install the lock file, and return the exit code."""
     options = [*_FROM_LOCK, *(("--only-binary=:all:", "--target", folder) if folder else ()), "-r", lock]
     if not pip_has_own_source():
         uv = [str(Path(sys.executable).with_name("uv")), "--no-config", "--system-certs", "pip", "install"]
-        if subprocess.run([*uv, "--python", python, *options], check=False).returncode == 0:
+        if subprocess.run([*uv, "--python", sys.executable, *options], check=False).returncode == 0:
             return 0
         print("uv failed: trying pip", file=sys.stderr)
-    pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--python", python, "install"]
+    pip = [sys.executable, "-m", "pip", "--disable-pip-version-check", "install"]
     return subprocess.run([*pip, "--no-compile", *options], check=False).returncode
 
 

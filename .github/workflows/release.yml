@@ -6,9 +6,6 @@ on:
 
 permissions: {}
 
-env:
-  PYTHON: python3 # setup-python's Python, not the system's
-
 jobs:
   test-all:
     uses: $/.github/workflows/test-all.yml
@@ -34,7 +31,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
-          python-version: "3.12"
+          python-version-file: .python-version
       - name: Version and repository
         run: |
           echo "VERSION=${GITHUB_REF_NAME#v}" >> "$GITHUB_ENV"

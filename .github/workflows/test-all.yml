@@ -9,9 +9,6 @@ on:
 permissions:
   contents: read
 
-env:
-  PYTHON: python3 # setup-python's Python, not the system's
-
 jobs:
   test-all:
     name: make test-all
@@ -24,7 +21,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with:
-          python-version: "3.12"
+          python-version-file: .python-version
       # Ubuntu restricts user namespaces, which drills and several tests need.
       - run: sudo sysctl --write kernel.apparmor_restrict_unprivileged_userns=0
       - run: .ci/run test-all

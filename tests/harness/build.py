@@ -25,9 +25,9 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.harness import conda, quick, toolchain
-from tests.harness.conda import CondaPrograms, NewestPython
+from tests.harness.conda import CondaPrograms
 from tests.harness.errors import HarnessError
-from tests.harness.npm import PACKAGES, Package, put_in_place
+from tests.harness.npm import NODE, PACKAGES, Package, put_in_place
 from tests.harness.space import require_space
 from tests.harness.wheels import REQUIREMENTS, PythonProgram, Wheel, Wheels, openbao
 
@@ -79,7 +79,6 @@ PROGRAMS = CondaPrograms("programs", REQUIREMENTS / "programs.lock", space=4 << 
 OLDEST_VAULT = CondaPrograms("vault-oldest", REQUIREMENTS / "vault-oldest.lock", space=1 << 30)
 COMPOSE = CondaPrograms("compose", REQUIREMENTS / "compose.lock", space=256 << 20)
 MC = CondaPrograms("minio-client", REQUIREMENTS / "mc.lock", space=256 << 20)
-NEWEST_PYTHON = NewestPython("newest-python", REQUIREMENTS / "dev.lock", PROGRAMS)
 OPENBAO = openbao("2.7.2")
 #: The targets that `make test` installs.
 QUICK = (OPENBAO, MINIO)
@@ -88,9 +87,10 @@ _IN_PROGRAMS = (
     *("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kubectl"),
 )
 #: Maps each conda-forge program to the target in whose folder `binary` finds it.
-PACKAGED = {"minio": MINIO, "mc": MC, "docker-compose": COMPOSE} | dict.fromkeys(_IN_PROGRAMS, PROGRAMS)
+PACKAGED = {"minio": MINIO, "mc": MC, "docker-compose": COMPOSE, "node": NODE}
+PACKAGED |= dict.fromkeys(_IN_PROGRAMS, PROGRAMS)
 #: Any installable target, whatever its source.
-type AnyTarget = Target | Package | Wheel | Wheels | PythonProgram | CondaPrograms | NewestPython
+type AnyTarget = Target | Package | Wheel | Wheels | PythonProgram | CondaPrograms
 TARGETS: dict[str, AnyTarget] = {
     target.name: target
     for target in (
@@ -110,8 +110,8 @@ TARGETS: dict[str, AnyTarget] = {
         PythonProgram("zensical", REQUIREMENTS / "site.lock"),
         # The wheels that deploy/Containerfile installs.
         Wheels("image-wheels", (REQUIREMENTS / "run.lock", REQUIREMENTS / "build.lock")),
+        NODE,
         AZURITE,
-        NEWEST_PYTHON,
     )
 }
 
@@ -176,6 +176,8 @@ def build(targets: Sequence[AnyTarget], say: Callable[[str], None] = print, *, q
     With `quiet`, up-to-date targets are not reported. Raises a HarnessError that lists each failure with the
     tail of its log.
     """
+    if NODE not in targets and any(isinstance(target, Package) for target in targets):
+        targets = [NODE, *targets]
     missing = []
     for target in targets:
         if not ready(target):

@@ -30,8 +30,6 @@ PACKAGES = {
     "libcap2-bin": "setcap",
     "locales": "locale-gen",
     "lz4": "lz4",
-    "nodejs": "node",
-    "npm": "npm",
     "openssh-client": "ssh-keygen",
     "openssl": "openssl",
     "postgresql": "pg_ctlcluster",

@@ -6,12 +6,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.harness import debian
+from tests.harness.conda import CondaPrograms
 from tests.harness.space import require_space
+from tests.harness.wheels import REQUIREMENTS
 
 PACKAGES = Path(__file__).resolve().parent / "packages"
 #: The disk space needed for an installation and its downloads, in bytes.
 FREE = 1 << 30
+#: Installs and runs the packages. Debian's Node.js is too old for Azurite.
+NODE = CondaPrograms("nodejs", REQUIREMENTS / "node.lock", space=512 << 20)
 
 
 @dataclass(frozen=True)
@@ -37,11 +40,11 @@ class Package:
         Install scripts are disabled, since none of the packages needs them.
         """
         del say
-        debian.require_packages(("nodejs", "npm"))
         require_space(folder, FREE, self.name)
         shutil.rmtree(fresh, ignore_errors=True)
         shutil.copytree(self.pins, fresh)
-        return ["npm", "ci", "--omit=optional", "--ignore-scripts", "--no-audit", "--no-fund"], fresh
+        npm = [str(folder / NODE.name / "bin" / program) for program in ("node", "npm")]
+        return [*npm, "ci", "--omit=optional", "--ignore-scripts", "--no-audit", "--no-fund"], fresh
 
 
 def put_in_place(fresh: Path, place: Path) -> int:

@@ -8,7 +8,16 @@ from pathlib import Path
 import pytest
 from tests.project.nested import run_make, run_pytest
 
-PARTS = ("test", "test-node", "test-operator", "test-servers", "test-fast", "test-install", "lint")
+PARTS = (
+    "test",
+    "test-node",
+    "test-operator",
+    "test-servers",
+    "test-fast",
+    "test-install",
+    "test-newest",
+    "lint",
+)
 PASSING = "def test_passes(tmp_path): (tmp_path / 'of-a-passed-file').touch()"
 FAILING = """
 import pytest

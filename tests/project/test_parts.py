@@ -72,7 +72,7 @@ def test_make_test_ci_prints_the_total_of_omitted_repeats_and_test_all_does_not(
     program.chmod(0o700)
     spaced = tmp_path / "temporary files"
     spaced.mkdir()
-    recipes = "servers packages lint test:\n\t@true"
+    recipes = "servers packages lint test test-newest:\n\t@true"
     done = run_make(tmp_path, recipes, "--silent", target, "BIN=.", variables={"TMPDIR": str(spaced)})
     assert (done.returncode, done.stdout) == (0, expected_stdout), done.stderr
 

@@ -1,7 +1,7 @@
 """Short runs of the archive reader's fuzzer. For a long run, see `fuzz_archive.py --help`."""
 
-import importlib.util
 import os
+import platform
 import re
 import shutil
 import subprocess
@@ -17,8 +17,8 @@ SOURCE = Path(bao_backup.__file__).parent
 RUNS = 4000
 
 pytestmark = pytest.mark.skipif(
-    importlib.util.find_spec("atheris") is None,
-    reason="atheris is not installed: it comes for Linux on x86-64 and Python before 3.14 only",
+    (sys.platform, platform.machine(), sys.version_info[:2]) != ("linux", "x86_64", (3, 14)),
+    reason="atheris has a build only for Python 3.14 on Linux on x86-64",
 )
 
 

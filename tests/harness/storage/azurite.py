@@ -16,7 +16,7 @@ from pathlib import Path
 from urllib.parse import quote, urlencode, urlsplit
 from xml.etree import ElementTree as ET
 
-from tests.harness import client
+from tests.harness import build, client
 from tests.harness.certificates import Authority
 from tests.harness.errors import HarnessError, RequestError
 from tests.harness.ports import free_ports
@@ -148,7 +148,7 @@ class Azurite(Running):
         self.process = ServerProcess(
             "azurite",
             [
-                *("node", program, "--blobPort", str(self.port), "--location", folder / "data"),
+                *(build.binary("node"), program, "--blobPort", str(self.port), "--location", folder / "data"),
                 *("--silent", "--disableTelemetry", "--skipApiVersionCheck", "--disableProductStyleUrl"),
                 *secure,
             ],
