@@ -6,9 +6,9 @@ import json
 import tarfile
 
 import pytest
-from tests.harness import conda
-from tests.harness.errors import HarnessError
+from tests.harness.conda import CondaPrograms
 from tests.harness.http_server import HttpResponse, HttpServer
+from tools import conda
 
 pytestmark = pytest.mark.servers
 FILE = "noarch/hello-there-1.0-0.tar.bz2"
@@ -32,14 +32,15 @@ def install(folder, package, line):
     """Install the package that a one-line lock file pins, from a channel on loopback."""
     (folder / "lock").write_text(f"{line}\n")
     with HttpServer(lambda _request: HttpResponse(200, package)) as channel:
-        conda.install(folder / "lock", folder / "fresh", folder / "place", f"{channel.url}/channel")
+        source = f"{channel.url}/channel"
+        conda.install(folder / "lock", folder / "fresh", folder / "place", folder / "cache", source)
 
 
 def test_a_conda_package_with_the_pinned_hash_is_installed_and_its_version_is_read(tmp_path, package):
     """The package's name contains a hyphen, which also separates the version in the file name."""
     install(tmp_path, package, f"{FILE} {hashlib.sha256(package).hexdigest()}")
     assert (tmp_path / "fresh/bin/hello").read_text() == "echo hello\n"
-    assert conda.CondaPrograms("hello", tmp_path / "lock", space=0).version_of("hello-there") == "1.0"
+    assert CondaPrograms("hello", tmp_path / "lock", space=0).version_of("hello-there") == "1.0"
 
 
 def test_a_conda_package_with_the_wrong_hash_is_refused_and_not_installed(tmp_path, package):
@@ -49,5 +50,5 @@ def test_a_conda_package_with_the_wrong_hash_is_refused_and_not_installed(tmp_pa
 
 
 def test_a_conda_lock_file_for_another_platform_fails_with_advice_to_pin_again(tmp_path, package):
-    with pytest.raises(HarnessError, match="pin it anew"):
+    with pytest.raises(conda.ForeignLockError, match="pin it anew"):
         install(tmp_path, package, f"win-32/hello-1.0-0.conda {'0' * 64}")
