@@ -261,7 +261,7 @@ lock: $(INSTALLED)
 
 $(INSTALLED): requirements/installer.lock requirements/dev.lock pyproject.toml $(REBUILD)
 	@"$(PYTHON)" -c '$(USABLE)' >/dev/null 2>&1 || { echo "bao-backup needs Python 3.14 or later, with venv." \
-	  "See docs/how-to/install.md, or name one: make PYTHON=/path/to/python3.15 $(MAKECMDGOALS)" >&2; exit 1; }
+	  "See docs/start/get-python.md, or name one: make PYTHON=/path/to/python3.15 $(MAKECMDGOALS)" >&2; exit 1; }
 	@echo "installing into $(VENV) (once)"
 	@$(if $(REBUILD),"$(PYTHON)" -m venv --clear $(VENV))
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/installer.lock

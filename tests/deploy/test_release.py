@@ -14,13 +14,16 @@ from tests.deploy.rendering import CHART, ROOT, call_helm, container_of
 from tests.deploy.test_containerfile import lock_of
 from tests.harness import build
 from tests.project.nested import run_make
-from tools.release import project_version
+from tools import conda
+from tools.release import bundled_python, project_version
 
 WORKFLOW = ROOT / ".github" / "workflows" / "release.yml"
 STEPS = yaml.safe_load(WORKFLOW.read_text(encoding="utf-8"))["jobs"]["build"]["steps"]
 #: The lines of all steps, in the order in which they run.
 COMMANDS = [line for step in STEPS for line in step.get("run", "").splitlines()]
 REPOSITORY = "registry.example/team/bao-backup"
+ARCHITECTURE = bundled_python.own_architecture()
+SBOM_OF_PACKAGE = f"bao-backup_{project_version()}_{ARCHITECTURE}.deb.cdx.json"
 
 
 def make_chart(folder: Path, *, source: str = "", repository: str = "") -> Path:
@@ -39,19 +42,57 @@ def released_chart(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return make_chart(tmp_path_factory.mktemp("released"), repository=REPOSITORY)
 
 
+def make_sboms(folder: Path) -> dict[str, dict]:
+    """Run the program behind `make sbom`, and map each file's name to its content."""
+    variables = {"PATH": os.environ["PATH"], "PYTHONPATH": str(build.binary("release"))}
+    subprocess.run([sys.executable, "-m", "tools.release.sbom", folder], cwd=ROOT, env=variables, check=True)
+    return {file.name: json.loads(file.read_text()) for file in folder.iterdir()}
+
+
+@pytest.fixture(scope="module")
+def sboms(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict]:
+    """The SBOMs of a release, by their files' names."""
+    return make_sboms(tmp_path_factory.mktemp("sboms"))
+
+
+def components_of(sbom: dict, purl_type: str) -> list[dict]:
+    """Return the components that come from PyPI ("pypi") or from conda-forge ("conda")."""
+    return [each for each in sbom["components"] if each["purl"].startswith(f"pkg:{purl_type}/")]
+
+
 @pytest.mark.servers
-def test_the_sbom_lists_exactly_the_libraries_and_versions_of_the_run_lock_file(tmp_path: Path) -> None:
-    file = tmp_path / "sbom.json"
-    arguments = ("--pyproject", "pyproject.toml", "--short-PURLs", "-o", file, "requirements/run.lock")
-    subprocess.run(
-        [sys.executable, "-W", "ignore", "-m", "cyclonedx_py", "requirements", *arguments],
-        cwd=ROOT,
-        env={"PATH": os.environ["PATH"], "PYTHONPATH": str(build.binary("release"))},
-        check=True,
-    )
-    sbom = json.loads(file.read_text())
-    assert sbom["metadata"]["component"]["name"] == "bao-backup"
-    assert {f"{each['name']}=={each['version']}" for each in sbom["components"]} == set(lock_of("run.lock"))
+@pytest.mark.parametrize(
+    ("name", "lock"),
+    [
+        pytest.param("bao-backup.cdx.json", "run.lock", id="image"),
+        pytest.param("bao-backup-slim.cdx.json", "executor.lock", id="slim image"),
+        pytest.param(SBOM_OF_PACKAGE, "run.lock", id="package"),
+    ],
+)
+def test_each_sbom_lists_exactly_the_libraries_and_versions_of_its_lock_file(
+    sboms: dict[str, dict], name: str, lock: str
+) -> None:
+    libraries = components_of(sboms[name], "pypi")
+    assert sboms[name]["metadata"]["component"]["name"] == "bao-backup"
+    assert {f"{each['name']}=={each['version']}" for each in libraries} == set(lock_of(lock))
+
+
+@pytest.mark.servers
+def test_only_the_packages_sbom_lists_the_conda_packages_with_their_hashes(sboms: dict[str, dict]) -> None:
+    assert [name for name, sbom in sboms.items() if components_of(sbom, "conda")] == [SBOM_OF_PACKAGE]
+    listed = {each["name"]: each for each in components_of(sboms[SBOM_OF_PACKAGE], "conda")}
+    pinned = {each.name: each for each in conda.pins(bundled_python.lock_of(ARCHITECTURE))}
+    assert {name: (each["version"], each["hashes"]) for name, each in listed.items()} == {
+        name: (each.version, [{"alg": "SHA-256", "content": each.sha256}]) for name, each in pinned.items()
+    }
+    openssl = pinned["openssl"]
+    qualifiers = f"build={openssl.build}&channel=conda-forge&subdir={openssl.subdir}&type=conda"
+    assert listed["openssl"]["purl"] == f"pkg:conda/openssl@{openssl.version}?{qualifiers}"
+
+
+@pytest.mark.servers
+def test_the_sboms_are_reproducible(sboms: dict[str, dict], tmp_path: Path) -> None:
+    assert make_sboms(tmp_path) == sboms
 
 
 @pytest.mark.servers

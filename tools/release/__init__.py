@@ -1,4 +1,4 @@
-"""The steps of a release that run before anything is published: the notes, and the check of the images."""
+"""The steps of a release before anything is published: notes, SBOMs, the package's Python, image checks."""
 
 import tomllib
 
