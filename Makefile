@@ -12,13 +12,13 @@
 # make fuzz    a longer fuzz run of the archive reader
 # make manifests  regenerate the generated files in deploy/ and docs/reference/; HELM=helm uses your own Helm
 # make dist    build the wheel and the source distribution into dist/
-# make sbom    list the libraries of the image as CycloneDX, into dist/
+# make sbom    list the libraries of each image and of the Debian package as CycloneDX, into dist/
 # make image   build the image with podman; IMAGE names it, PLATFORMS and LOCK=executor.lock choose another one
 # make check-image  check the platforms and the version of what make image built; needs the same IMAGE and PLATFORMS
 # make notes   write this version's release notes into build/release-notes.md; SOURCE is the address of the project
 # make sign    sign the files in dist/ with the identity of this workflow or person
 # make chart   package the Helm chart into dist/; SOURCE is the address of the project, REPOSITORY that of the image
-# make deb     build a package for the Debian or Ubuntu of this machine into dist/
+# make deb     build the package for Debian and Ubuntu, for this machine's architecture, into dist/
 # make site    build the searchable documentation site in build/site
 # make picture  re-record the terminal sessions in the docs, with a real OpenBao
 # make screenshot  retake the screenshots of the status page and the report (needs chromium)
@@ -206,9 +206,7 @@ chart:
 	"$(or $(HELM),helm)" package build/chart --destination dist
 
 sbom: $(VENV)/release/.installed
-	@mkdir -p dist
-	$(VENV)/release/bin/cyclonedx-py requirements --pyproject pyproject.toml --short-PURLs --output-reproducible \
-	  -o dist/bao-backup.cdx.json requirements/run.lock
+	$(VENV)/release/bin/python -m tools.release.sbom dist
 
 sign: $(VENV)/release/.installed
 	$(VENV)/release/bin/sigstore sign dist/*
@@ -257,7 +255,8 @@ lock: $(INSTALLED)
 	  $(BIN)/uv pip compile --group $$group --universal --python-version 3.14 --generate-hashes \
 	    --no-emit-index-url --no-annotate --no-header --upgrade --quiet -o requirements/$$group.lock || exit 1; \
 	done
-	$(BIN)/python -m tests.harness.conda
+	$(BIN)/python -m tools.conda
+	$(BIN)/python -m tools.release.bundled_python pin
 
 $(INSTALLED): requirements/installer.lock requirements/dev.lock pyproject.toml $(REBUILD)
 	@"$(PYTHON)" -c '$(USABLE)' >/dev/null 2>&1 || { echo "bao-backup needs Python 3.14 or later, with venv." \
