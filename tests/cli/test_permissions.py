@@ -41,9 +41,19 @@ def run(line: str) -> Answer:
         "convert --file new.yaml closed/a",
         "operator --image a --kubeconfig closed/a",
         "backup --config clusters.yaml --result closed/a/result",
+        "verify closed/a",
+        "verify closed/a --config clusters.yaml",
+        "inspect closed/a",
+        "restore closed/a --config clusters.yaml --yes",
+        "restore latest --config clusters.yaml --state closed/a --yes",
+        "download latest closed/a --config clusters.yaml",
+        "dev-server --certificate closed/a",
     ],
 )
-def test_a_path_in_an_inaccessible_folder_exits_1_with_permission_denied(closed: Path, line: str) -> None:
+def test_a_path_in_an_inaccessible_folder_exits_1_with_permission_denied(
+    closed: Path, world: World, line: str
+) -> None:
+    world.add(0)
     answer = run(line)
     assert answer.code == 1, answer.err
     assert f"{closed.name}/a" in answer.error_line
@@ -62,3 +72,27 @@ def test_an_inaccessible_home_gives_the_same_result_as_one_without_a_cloud_login
             monkeypatch.setenv("HOME", str(home))
             answers.append(run(f"list --target {target}&endpoint=https://127.0.0.1:1"))
     assert answers[0] == answers[1]
+
+
+def test_a_stored_backup_is_found_from_an_inaccessible_working_directory(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """`sudo -u` keeps the working directory, where no file of the backup's name can be ruled out."""
+    key = world.add(0)
+    folder = world.folder / "home"
+    folder.mkdir()
+    monkeypatch.chdir(folder)
+    folder.chmod(0)
+    try:
+        for line in ("verify latest", f"verify {key}", f"inspect {key}"):
+            answer = run(f"{line} --config {world.config}")
+            assert answer.code == 0, answer.err
+    finally:
+        folder.chmod(0o700)
+
+
+def test_a_key_names_the_stored_backup_although_it_leads_into_an_inaccessible_folder(world: World) -> None:
+    key = world.add(0)
+    (world.folder / key.partition("/")[0]).mkdir(mode=0)
+    answer = run(f"verify {key} --config clusters.yaml")
+    assert answer.code == 0, answer.err

@@ -18,6 +18,7 @@ from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.restore import RESTORE_KIND
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
 from bao_backup.host.file_names import redact_path
+from bao_backup.host.paths import is_dir, is_fifo, is_file, may_be_file
 from bao_backup.user_input import MAX_DOCUMENT_BYTES, load_json, load_yaml, read_text, unreadable_file_error
 
 DOCUMENT_SUFFIXES = (".yaml", ".yml", ".json")
@@ -100,22 +101,23 @@ class Document(NamedTuple):
 def document_files(path: Path) -> list[Path]:
     """Return the file itself, or a folder's document files sorted by name.
 
-    Raises ConfigurationError if the path does not exist.
+    An unreachable entry is included, so that reading it fails. Raises ConfigurationError if the path itself
+    is absent or unreachable.
     """
     try:
-        if path.is_dir():
+        if is_dir(path):
             candidates = (
                 entry
                 for entry in path.iterdir()
                 if entry.suffix in DOCUMENT_SUFFIXES and not entry.name.startswith(".")
             )
-            return sorted(entry for entry in candidates if entry.is_file())
+            return sorted(entry for entry in candidates if may_be_file(entry))
     except OSError as error:
         raise unreadable_file_error(path, f"read the folder {path}", error) from error
-    if path.is_fifo():
+    if is_fifo(path):
         hint = "pass a file or a folder; single commands can read standard input with --config -"
         raise ConfigurationError(f"read {path}", "the path is a pipe, which can be read only once", hint=hint)
-    if not path.is_file():
+    if not is_file(path):
         hint = "correct --config, or create a document with bao-backup init --production"
         raise ConfigurationError(f"read {redact_path(path)}", "no such file or folder", hint=hint)
     return [path]

@@ -9,6 +9,7 @@ from typing import BinaryIO
 
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.host.ownership import describe_os_error, make_folder, open_file, open_folder, share_with_group
+from bao_backup.host.paths import exists, is_dir
 
 _WRITE_HINT = "choose a writable location with enough free space"
 #: The mode of new folders: they may hold Secrets.
@@ -29,13 +30,13 @@ def check_new_file(file: Path, *, overwrite: bool, overwrite_option: str = "") -
             "not allow"
         )
         raise ConfigurationError(doing, "standard output is not supported", hint=hint)
-    if os.path.isdir(file):
+    if is_dir(file):
         raise ConfigurationError(doing, "the path is a folder", hint="pass a file name")
-    if not os.path.isdir(file.parent):
+    if not is_dir(file.parent):
         raise ConfigurationError(
             doing, "the parent folder does not exist", hint="create the folder, or choose another path"
         )
-    if os.path.lexists(file) and not overwrite:
+    if exists(file, follow_symlinks=False) and not overwrite:
         hint = (
             f"choose another name, or use {overwrite_option}"
             if overwrite_option
@@ -99,7 +100,7 @@ class NewFiles:
         """Add a file. Raises ConfigurationError if it exists with different content."""
         try:
             is_new_or_identical = (
-                not file.exists() or file.read_text(encoding="utf-8", errors="replace") == text
+                not exists(file) or file.read_text(encoding="utf-8", errors="replace") == text
             )
         except OSError as error:
             raise _file_error(f"read {file}", error) from error
@@ -112,7 +113,7 @@ class NewFiles:
     def add_or_replace(self, file: Path, content: bytes) -> None:
         """Add a private file that may exist. It is replaced atomically, and stays after a later failure."""
         self._files[file] = content, SECRET_FILE_MODE
-        if file.exists():
+        if exists(file):
             self._replacing.add(file)
 
     def add_secret(self, folder: Path, values: Mapping[str, str]) -> None:
@@ -124,7 +125,7 @@ class NewFiles:
         """Write all files. On failure, remove everything created so far, and raise ConfigurationError."""
         try:
             for file, (content, mode) in self._files.items():
-                if file in self._replacing or not file.exists():
+                if file in self._replacing or not exists(file):
                     self._write_file(file, content, mode)
         except BaseException:
             self._roll_back()
@@ -132,7 +133,7 @@ class NewFiles:
 
     def _write_file(self, file: Path, content: bytes, mode: int) -> None:
         try:
-            for folder in reversed([ancestor for ancestor in file.parents if not ancestor.exists()]):
+            for folder in reversed([ancestor for ancestor in file.parents if not exists(ancestor)]):
                 self._create_folder(folder)
             # The file appears only when it is whole: a later run would keep half an identity.
             partial = file.with_name(f".{file.name}.partial")

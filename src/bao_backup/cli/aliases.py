@@ -3,7 +3,6 @@
 The command line is rewritten before it is parsed, so commands, hints and the audit trail know one spelling.
 """
 
-import os
 import re
 from collections.abc import Iterator, Sequence
 from itertools import islice
@@ -165,7 +164,9 @@ def _as_restore_option(part: CommandPart) -> CommandPart:
         return part
     if word == "latest":
         return CommandPart("latest", (LATEST_FLAG,))
-    if os.path.isfile(word):
+    from bao_backup.cli.selection.stored_file import is_local_file
+
+    if is_local_file(word):
         from bao_backup.core.catalog.name_matching import is_id
 
         if is_id(word):

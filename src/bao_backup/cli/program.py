@@ -26,6 +26,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.redaction import hide_secrets, hiding
 from bao_backup.host.blocking import THREAD_WRAPPER
 from bao_backup.host.file_names import REDACTED_NAME, redact_error_filenames
+from bao_backup.host.paths import access_error
 from bao_backup.host.pipes import caching_pipe_reads
 from bao_backup.host.signals import handling_interrupts
 from bao_backup.terminal.errors import stderr_is_terminal
@@ -213,12 +214,11 @@ def as_bao_backup_error(error: Exception) -> BaoBackupError:
 def _wrap_unexpected(error: Exception) -> BaoBackupError:
     """Wrap an unexpected exception in an InternalError, or an inaccessible path in a ConfigurationError.
 
-    The latter is not a bug: without permission, even checking whether a path exists raises.
+    The latter is not a bug: the user can grant the permission.
     """
     if not (isinstance(error, PermissionError) and error.filename):
         return InternalError.from_exception("finish the command", error)
-    hint = "give this user access to it and to every folder above it, or name another path"
-    denied = ConfigurationError(f"access {error.filename}", "permission denied", hint=hint)
+    denied = access_error(str(error.filename), error)
     denied.__cause__ = error
     return denied
 

@@ -22,6 +22,7 @@ from bao_backup.core.run.result import build_failure_result, encode_result
 from bao_backup.flows.run_context import RunContext
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.host.ownership import describe_os_error, open_file
+from bao_backup.host.paths import access_error, may_exist
 from bao_backup.ports import Clock, Reporter
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.warnings import WARNING_PREFIX, collected_warnings, is_collecting_warnings
@@ -134,14 +135,19 @@ def save_result_on_error(file: Path | None, started: datetime) -> Iterator[None]
 
 
 def check_result_folder(file: Path) -> None:
-    """Raise ConfigurationError if the folder of the result file does not exist.
+    """Raise ConfigurationError if the folder of the result file is absent or unreachable.
 
     A folder that does not respond, as on a dead network share, is not an error here: the run goes ahead, and
     only writing its result fails.
     """
-    with suppress(TimeoutError):
-        if not call_with_timeout(SMALL_FILE_TIMEOUT, file.parent.is_dir):
-            raise ConfigurationError(f"write the result {file}", "the folder does not exist")
+    try:
+        with suppress(TimeoutError):
+            # With the slash, a file in the folder's place is an error, too.
+            call_with_timeout(SMALL_FILE_TIMEOUT, lambda: os.stat(f"{file.parent}/"))
+    except FileNotFoundError, NotADirectoryError:
+        raise ConfigurationError(f"write the result {file}", "the folder does not exist") from None
+    except OSError as error:
+        raise access_error(file.parent, error) from error
 
 
 def save_result(file: Path, result: Result) -> None:
@@ -157,7 +163,7 @@ def save_result(file: Path, result: Result) -> None:
 def write_result_file(file: Path, result: Result) -> None:
     """Write the result atomically. Devices and a Job's termination log are written in place."""
     body = encode_result(result)
-    if file.exists() and not file.is_file():
+    if may_exist(file) and not file.is_file():
         file.write_bytes(body)
         return
     if file.name == "termination-log":

@@ -128,7 +128,7 @@ def open_folder(path: Path, *, create: bool = False) -> Iterator[int]:
 def check_symlink_owner(file: Path) -> None:
     """Raise OSError for a symlink that root must not follow. For files that a library opens itself."""
     with suppress(FileNotFoundError), open_folder(file.parent) as folder:
-        if (owner := _stat_if_foreign_folder(folder)) and file.is_symlink():
+        if (owner := _stat_if_foreign_folder(folder)) and stat.S_ISLNK(file.lstat().st_mode):
             target_stat = file.stat() if file.exists() else None
             if target_stat is None or target_stat.st_uid != owner.st_uid:
                 raise _unsafe_link_error(file.name)

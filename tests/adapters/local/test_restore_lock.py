@@ -20,7 +20,7 @@ from bao_backup.adapters.local.clusters import ClusterRow, ClusterTable
 from bao_backup.adapters.local.database import DATABASE_FILE, Database
 from bao_backup.adapters.local.locks import lock_state_directory
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
-from bao_backup.adapters.local.run_folder import RunFolder
+from bao_backup.adapters.local.run_folder import RunFolder, cluster_folder_name
 from bao_backup.adapters.local.runtime import LocalRuntime
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.backups import Trigger
@@ -338,3 +338,13 @@ def test_a_manager_in_another_state_directory_does_not_block_a_restore(
     held = lock_state_directory(tmp_path / "other")
     assert memory.restore().check() == 1
     os.close(held)
+
+
+def test_a_restore_is_refused_if_the_clusters_runs_cannot_be_listed(memory: Memory) -> None:
+    """A backup may be running. A link to a name that is too long stops root, too."""
+    runs = memory.state / "runs" / cluster_folder_name(UID)
+    runs.parent.mkdir(exist_ok=True)
+    runs.symlink_to("x" * 300)
+    with pytest.raises(ConfigurationError, match="too long"), memory.restore().hold(NOW):
+        raise AssertionError
+    assert memory.row().lock is None

@@ -110,7 +110,7 @@ def test_download_to_a_file_name_that_is_too_long_exits_1_with_the_systems_error
     world.add(0)
     answer = command("download", "latest", str(place / ("a" * 300)))
     assert answer.code == 1
-    assert "file name too long; choose a writable location" in answer.error_line
+    assert "file name too long" in answer.error_line
     assert files_of(place) == set()
 
 

@@ -9,6 +9,7 @@ from typing import NamedTuple
 import pyrage
 
 from bao_backup.core.errors.keys import IdentityError
+from bao_backup.host.paths import list_visible_files
 from bao_backup.ports.keys import Identity
 from bao_backup.user_input import read_text
 
@@ -57,7 +58,7 @@ def read_identities(paths: Sequence[Path]) -> tuple[Identity, ...]:
 def _list_key_files(path: Path) -> list[Path]:
     if not os.path.isdir(path):
         return [path]
-    files = [file for file in sorted(path.glob("[!.]*")) if file.is_file()]
+    files = list_visible_files(path)
     if not files:
         raise IdentityError(f"read the identity {path}", "no private key was found", hint=_FORMATS_HINT)
     return files

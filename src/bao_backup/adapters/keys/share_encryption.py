@@ -11,6 +11,7 @@ import pyrage
 from bao_backup.core.documents.encryption import parse_recipient, parse_recipients
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.host.file_names import redact_path
+from bao_backup.host.paths import is_file
 
 _KEY_PREFIXES = ("age1", "ssh-")
 _ONE_KEY_PER_PERSON_HINT = (
@@ -51,8 +52,8 @@ def _encrypt_with_age(recipient: str, text: bytes) -> bytes:
 
 def _encrypt_with_pgp(recipient: str, text: bytes) -> bytes:
     """Encrypt with gpg. The text goes through a pipe, never through a file or an argument."""
-    if not os.path.isfile(recipient):
-        hint = "pass a file with a PGP public key, or an age or SSH public key"
+    hint = "pass a file with a PGP public key, or an age or SSH public key"
+    if not is_file(recipient, hint=hint):
         raise ConfigurationError(_DOING, f"the file {redact_path(recipient)} does not exist", hint=hint)
     with tempfile.TemporaryDirectory() as home:
         key_listing = _run_gpg(home, "--with-colons", "--show-keys", "--", recipient).stdout

@@ -26,6 +26,7 @@ from bao_backup.host.ownership import (
     describe_os_error,
     open_file,
 )
+from bao_backup.host.paths import is_file
 
 #: The file's name in the state folder.
 DATABASE_FILE = "state.db"
@@ -65,7 +66,7 @@ class Database:
 
     def __init__(self, file: Path, access: Access = Access.MANAGE) -> None:
         self.file = file
-        self.was_empty = file.is_file() and file.stat().st_size == 0
+        self.was_empty = is_file(file) and file.stat().st_size == 0
         self.pre_migration_copy: Path | None = None
         self.write_error: InternalError | None = None
         self.displaced_error: InternalError | None = None

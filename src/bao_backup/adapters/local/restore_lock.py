@@ -27,7 +27,7 @@ from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, command_warn
 from bao_backup.core.resolve.run import connection_addresses
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, Result
 from bao_backup.core.server.connection import parse_address
-from bao_backup.host.ownership import describe_os_error
+from bao_backup.host.paths import is_file, list_folder
 
 #: The maximum number of attempts to write a cluster's row, which the manager may write concurrently.
 MAX_WRITE_ATTEMPTS = 20
@@ -193,9 +193,7 @@ class RestoreLocks:
 
     def _find_active_run(self, uid: str) -> str:
         """Return the name of a run of the cluster that has a live process; empty if there is none."""
-        runs = (
-            RunFolder(path) for path in sorted((self._state / "runs" / cluster_folder_name(uid)).glob("*"))
-        )
+        runs = map(RunFolder, list_folder(self._state / "runs" / cluster_folder_name(uid)))
         return next((run.path.name for run in runs if run.is_claimed()), "")
 
     def _concurrent_restore_error(self, uid: str) -> ConfigurationError:
@@ -212,13 +210,8 @@ class RestoreLocks:
     # --- the clusters --------------------------------------------------------------------------
 
     def _database_exists(self) -> bool:
-        file = self._state / DATABASE_FILE
-        try:
-            return file.is_file()
-        except OSError as error:
-            why = describe_os_error(error)
-            hint = "run this command as the manager's user, or choose another folder with --state"
-            raise ConfigurationError(f"open the manager's state {file}", why, hint=hint) from error
+        hint = "run this command as the manager's user, or choose another folder with --state"
+        return is_file(self._state / DATABASE_FILE, hint=hint)
 
     def _read_matching_clusters(self) -> list[ClusterRow]:
         if not self._database_exists():

@@ -35,6 +35,7 @@ from bao_backup.core.notify.receivers import (
 )
 from bao_backup.core.notify.summary import PERIODS
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, TimeoutCaller
+from bao_backup.host.paths import may_exist
 from bao_backup.ports.notifier import Notifier
 from bao_backup.user_input import MAX_LIST_BYTES, read_text, unreadable_file_error
 
@@ -205,7 +206,7 @@ class Receivers:
             return []
 
         def read() -> list[str]:
-            if optional and not path.exists():
+            if optional and not may_exist(path):
                 return []
             if not path.is_dir():
                 return read_file(path).splitlines()

@@ -18,6 +18,7 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderLostError, ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint
+from bao_backup.host.paths import is_file, list_folder
 from bao_backup.host.pipes import as_pipe
 from bao_backup.net.client import ResponseTooLargeError
 from bao_backup.net.proxy import SERVER_PROXY_VARIABLES, Proxy, ProxyError
@@ -312,7 +313,7 @@ def _load_ca_context(name: str, doing: str) -> ssl.SSLContext:
 def read_ca_certificates(name: str, doing: str) -> str:
     """Read the PEM text of a CA file, a pipe, or all files in a folder (as with BAO_CAPATH)."""
     path = Path(name)
-    files = sorted(file for file in path.iterdir() if file.is_file()) if os.path.isdir(path) else [name]
+    files = list(filter(is_file, list_folder(path))) if os.path.isdir(path) else [name]
     texts = [
         read_text(file, doing, limit=MAX_LIST_BYTES).encode("ascii", "ignore").decode() for file in files
     ]

@@ -14,6 +14,7 @@ from bao_backup.adapters.openbao.responses import classify_error_response
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.server import LoginError, ServerFailedError
 from bao_backup.core.server.auth_methods import AuthMethod, CredentialKind
+from bao_backup.host.paths import may_exist
 from bao_backup.host.pipes import read_once_per_command
 from bao_backup.user_input import read_text
 
@@ -136,7 +137,7 @@ def build_login_request(server: ServerAccess, prove_identity: ProveIdentity) -> 
         body = {"role": auth.role, **prove_identity(auth)}
     elif auth.method is AuthMethod.APPROLE:
         body = {"role_id": _read_credential(server, file / "role_id", "the AppRole's role_id")}
-        if (file / "secret_id").exists():
+        if may_exist(file / "secret_id"):
             body["secret_id"] = _read_credential(server, file / "secret_id", "the AppRole's secret_id")
     elif auth.method is AuthMethod.CERT:
         # The TLS handshake presents the certificate. Without a role, the server tries all roles.

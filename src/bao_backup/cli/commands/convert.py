@@ -23,6 +23,7 @@ from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 from bao_backup.host.ownership import describe_os_error
+from bao_backup.host.paths import exists
 from bao_backup.terminal.output import print_message, write_data
 from bao_backup.user_input import load_toml, read_text
 
@@ -158,7 +159,7 @@ def _write_secrets(conversion: Conversion, folder: Path, source_folder: Path) ->
                         else source_folder / value.file
                     )
                     conversion.note(f"{file}: copied from {source}")
-            elif not file.exists():
+            elif not exists(file):
                 conversion.note(f"missing: {file}: {hint}")
 
 
@@ -180,11 +181,11 @@ def _write_secret(file: Path, text: str) -> None:
     content = f"{text.strip()}\n".encode()
     try:
         file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        if file.exists() and file.read_bytes() == content:
+        if exists(file) and file.read_bytes() == content:
             return
     except OSError as error:
         raise ConfigurationError(f"write {file}", describe_os_error(error)) from error
-    if file.exists():
+    if exists(file):
         why = "the file already exists with different content"
         raise ConfigurationError(f"write {file}", why, hint="move the file, or choose another --name")
     with create_atomically(file, overwrite=False) as (out, _):

@@ -1,7 +1,6 @@
 """`bao-backup dev-server`: a development server for trying out bao-backup."""
 
 import errno
-import os
 import signal
 import ssl
 import threading
@@ -14,6 +13,7 @@ from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.host.file_names import redact_path
 from bao_backup.host.ownership import describe_os_error
+from bao_backup.host.paths import exists
 from bao_backup.terminal.output import write_out
 
 EPILOG = """\b
@@ -64,7 +64,7 @@ def dev_server_command(
     if key is not None and certificate is None:
         raise ConfigurationError("serve TLS", "--key needs --certificate", hint="add --certificate")
     for file in filter(None, (certificate, key)):
-        if not os.path.exists(file):
+        if not exists(file):
             why = f"{redact_path(file)} does not exist"
             raise ConfigurationError("serve TLS", why, hint="check --certificate and --key")
     stop = threading.Event()

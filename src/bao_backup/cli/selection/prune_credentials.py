@@ -51,6 +51,6 @@ class _StoreWithPruneSecret:
             raise  # a lock holds for any credentials
         except StorageDeniedError as error:
             if not os.path.isdir(self._folder):
-                hint = f"only the prune Secret may delete: run this where {self._folder} exists, too"
+                hint = f"only the prune Secret may delete: run this where you can read {self._folder}"
                 raise StorageDeniedError(error.doing, error.why, hint=hint, details=error.details) from error
             self._open_prune_store().delete(key)

@@ -24,6 +24,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import BROWSING_VARIABLE, parse_address
 from bao_backup.host.file_names import absolute_or_empty, may_be_secret, redact_path
+from bao_backup.host.paths import is_file
 from bao_backup.user_input import read_text
 
 #: The file in which `bao login` and `vault login` store their token.
@@ -67,6 +68,7 @@ class SelectedServer:
 
 
 _Command = Callable[..., Any]
+_OTHER_TOKEN_HINT = "give this user access to that file, or give --token-file FILE, or set BAO_TOKEN"  # noqa: S105
 _FILE_TYPE = click.Path(path_type=Path, dir_okay=False)
 
 
@@ -179,7 +181,7 @@ def select_login(
     helper, config_file = find_token_helper(environment, home)
     if helper:
         return replace(access(f"the token helper {helper} in {config_file}"), token_helper=helper)
-    if not (home / TOKEN_FILE).is_file():
+    if not is_file(home / TOKEN_FILE, hint=_OTHER_TOKEN_HINT):
         why = "no token found in --token-file, BAO_TOKEN, a token helper or ~/.vault-token"
         hint = "; ".join(filter(None, ("run bao login, or give --token-file FILE", no_login_hint)))
         raise ConfigurationError("log in to the server", why, hint=hint)
@@ -291,7 +293,7 @@ def _read_token_helper_path(file: Path) -> str:
     doing = f"read the token helper from {file}"
     if may_be_secret(file):
         return ""  # it may even be too long to stat
-    if not file.is_file():
+    if not is_file(file, hint=_OTHER_TOKEN_HINT):
         return ""
     match = _TOKEN_HELPER_PATTERN.search(_BLOCK_COMMENT_PATTERN.sub("", read_text(file, doing)))
     if match is None:

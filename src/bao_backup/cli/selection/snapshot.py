@@ -13,7 +13,7 @@ from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.cluster import ClusterSelection, missing_configuration_error, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
-from bao_backup.cli.selection.stored_file import resolve_stored_file
+from bao_backup.cli.selection.stored_file import is_local_file, resolve_stored_file
 from bao_backup.cli.selection.target import SelectedBackups, find_copies, select_backups, select_in_target
 from bao_backup.core.attestations.statement import AttestationKind, Predicate
 from bao_backup.core.catalog.name_matching import is_id
@@ -29,6 +29,7 @@ from bao_backup.flows.storage.read import Readable
 from bao_backup.flows.targets.failover import FailoverCopies, read_with_failover
 from bao_backup.flows.verify.reader import verify_on_error, verify_whole_snapshot
 from bao_backup.flows.verify.source import SnapshotSource, find_object, open_source
+from bao_backup.host.paths import is_dir
 from bao_backup.terminal.output import print_message, print_warnings, quiet_option
 from bao_backup.terminal.progress import create_reporter
 from bao_backup.terminal.reporter import ScopedReporter
@@ -197,7 +198,7 @@ def _find_file(
 
     Raises ConfigurationError if there is neither such a file nor a store in which to look for the name.
     """
-    if os.path.isfile(name):
+    if is_local_file(name):
         if has_store(source) and (is_id(name) or name == LATEST):
             print_message(f"warning: reading the file ./{name}, not a stored backup; for that, give its key")
         file = SnapshotFile(Path(name))
@@ -216,7 +217,7 @@ def require_store(name: str, source: ClusterSelection) -> None:
     if not has_store(source):
         if name == "latest":
             raise missing_configuration_error()
-        why = "it is a folder" if os.path.isdir(name) else "the file does not exist"
+        why = "it is a folder" if is_dir(name) else "the file does not exist"
         hint = "give an existing file, or name a stored backup together with --config or --target"
         raise ConfigurationError(f"find the snapshot {name}", why, hint=hint)
 

@@ -12,6 +12,17 @@ from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.host.paths import is_file
+
+
+def is_local_file(name: str) -> bool:
+    """Whether the name is a file's. Raises ConfigurationError for an unreachable path.
+
+    A name that may be a stored backup's is never an error: the working directory may be another user's.
+    """
+    starts_at_local_entry = os.path.lexists(name.partition("/")[0])
+    is_path = name.startswith(("/", ".")) or (starts_at_local_entry and not is_backup_key(name))
+    return is_file(name) if is_path else os.path.isfile(name)
 
 
 def key_of_file(name: str, target: Target) -> str | None:

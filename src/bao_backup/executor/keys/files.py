@@ -6,7 +6,8 @@ from pathlib import Path
 
 from bao_backup.core.barrier.key_encoding import decode_key_text
 from bao_backup.core.errors.keys import KeysUnusableError
-from bao_backup.user_input import read_bytes, unreadable_file_error
+from bao_backup.host.paths import list_visible_files
+from bao_backup.user_input import read_bytes
 
 
 def read_key_files(path: Path | None) -> bytes | dict[str, bytes]:
@@ -24,9 +25,5 @@ def read_key_files(path: Path | None) -> bytes | dict[str, bytes]:
         raise KeysUnusableError(f"read the {subject}", why, hint=hint)
     if not os.path.isdir(path):
         return read_bytes(path, f"read the {subject} in {path}")
-    try:
-        # A mounted Secret has a second copy of each file in a hidden folder.
-        files = sorted(file for file in path.iterdir() if not file.name.startswith(".") and file.is_file())
-    except OSError as error:
-        raise unreadable_file_error(path, f"read the {subject} in {path}", error) from error
+    files = list_visible_files(path)
     return {file.name: read_bytes(file, f"read the {subject} in {file}") for file in files}

@@ -43,6 +43,7 @@ from bao_backup.flows.barrier.unseal import Unsealed, check_namespaces, unseal
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.verify.reader import verify_on_error
 from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.host.paths import exists, list_visible_files
 from bao_backup.host.private_memory import keep_memory_private
 from bao_backup.ports import SealKey
 from bao_backup.terminal.output import print_message
@@ -223,7 +224,7 @@ def key_source_from_secret(folder: str) -> KeySource | None:
 
     def find_file(name: str) -> Path | None:
         path = Path(folder) / name
-        return path if path.exists() else None
+        return path if exists(path) else None
 
     def read_value(name: str) -> str | None:
         path = find_file(name)
@@ -237,7 +238,7 @@ def key_source_from_secret(folder: str) -> KeySource | None:
         )
     if key := read_value(KMS_KEY):
         return KeySource(kms=(key,), kms_endpoint=read_value(KMS_ENDPOINT))
-    has_file_per_key = find_file(UNSEAL_KEYS) is None and any(Path(folder).glob("[!.]*"))
+    has_file_per_key = find_file(UNSEAL_KEYS) is None and bool(list_visible_files(Path(folder)))
     return KeySource(unseal_keys=(folder if has_file_per_key else str(Path(folder) / UNSEAL_KEYS),))
 
 

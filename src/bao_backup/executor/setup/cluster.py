@@ -25,6 +25,7 @@ from bao_backup.core.server.nodes import Leader, NodeState, StandbyHint
 from bao_backup.core.setup.addresses import advertised_addresses, choose_addresses, missing_from
 from bao_backup.core.setup.layout import SETUP_ACTION
 from bao_backup.core.setup.logins import AppRole
+from bao_backup.host.paths import exists
 from bao_backup.ports import Bao
 from bao_backup.wiring import connect
 
@@ -154,7 +155,7 @@ def issue_login(cluster: Cluster, role: AppRole, folder: Path) -> None:
     server = cluster.administration
     files = NewFiles()
     files.add_secret(folder, {"role_id": server.read(f"{role.path}/role-id")["role_id"]})
-    if not (folder / "secret_id").exists():
+    if not exists(folder / "secret_id"):
         # By this, an administrator finds the secret ID of a lost host.
         metadata = json.dumps({"host": socket.gethostname()})
         issued = server.write(f"{role.path}/secret-id", {"metadata": metadata})

@@ -1,6 +1,5 @@
 """Describes a finished set-up, and finds the options that cannot mean it."""
 
-import os
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -16,6 +15,7 @@ from bao_backup.core.setup import layout
 from bao_backup.core.setup.addresses import missing_from
 from bao_backup.executor.setup.cluster import find_leader_address
 from bao_backup.executor.setup.host import find_other_service
+from bao_backup.host.paths import exists
 
 
 class FinishedSetup(NamedTuple):
@@ -29,7 +29,7 @@ class FinishedSetup(NamedTuple):
 
 def is_finished(document: Path) -> bool:
     """Whether this existing document belongs to a production set-up."""
-    return os.path.exists(document.parent / layout.DRILL_IDENTITY_FILE)
+    return exists(document.parent / layout.DRILL_IDENTITY_FILE)
 
 
 def read_finished(document: Path) -> FinishedSetup:

@@ -1,6 +1,5 @@
 """Makes age identities, and never replaces one."""
 
-import os
 from pathlib import Path
 
 from pyrage import x25519
@@ -8,11 +7,12 @@ from pyrage import x25519
 from bao_backup.adapters.keys.identities import read_identities
 from bao_backup.adapters.new_file import NewFiles
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.host.paths import exists
 
 
 def ensure_identity(file: Path, files: NewFiles) -> str:
     """Return the recipient of the identity in `file`. If there is none, add a new one to `files`."""
-    if os.path.lexists(file):
+    if exists(file, follow_symlinks=False):
         return read_recipient(file)
     identity = x25519.Identity.generate()
     files.add(file, f"# public key: {identity.to_public()}\n{identity}\n")

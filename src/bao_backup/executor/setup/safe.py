@@ -22,6 +22,7 @@ from bao_backup.core.setup.logins import DEFAULT_ROLE_PREFIX
 from bao_backup.core.setup.safe_page import role_prefix_of
 from bao_backup.executor.setup.identities import read_recipient
 from bao_backup.executor.setup.store import ExistingBackups
+from bao_backup.host.paths import exists
 from bao_backup.user_input import read_text
 
 
@@ -39,7 +40,7 @@ class SavedSetup(NamedTuple):
 def read_safe(safe: Path) -> SavedSetup | None:
     """Return the safe's set-up, or None for a new or unfinished safe. Raises ConfigurationError."""
     file = safe / SAFE_DOCUMENT
-    if not os.path.lexists(file):
+    if not exists(file, follow_symlinks=False):
         return None
     doing = f"read the safe {safe}"
     hint = "give the safe that init made for this cluster, or an empty folder for a new set-up"
@@ -77,7 +78,7 @@ def check_apart(safe: Path, folder: Path, role: str) -> None:
 def check_cluster_of_safe(safe: Path, cluster_id: str) -> bool:
     """Return whether the safe names its cluster. Raises ConfigurationError if that is another one."""
     file = safe / SAFE_CLUSTER_ID
-    if not os.path.exists(file):
+    if not exists(file):
         return False
     saved = read_text(file, f"read {file}").strip()
     if saved != cluster_id:

@@ -42,6 +42,7 @@ from bao_backup.executor.setup.safe import check_cluster_of_backups, check_clust
 from bao_backup.executor.setup.safe_content import RECEIVERS, connection_fields, safe_content
 from bao_backup.executor.setup.store import find_backups
 from bao_backup.flows.transfer.age import can_decrypt
+from bao_backup.host.paths import exists, list_visible_files
 from bao_backup.user_input import read_text
 
 _LOGIN = f"{layout.SECRETS}/{layout.RESTORE_LOGIN}"
@@ -80,7 +81,7 @@ class Update:
 
 def read_own_recipient(safe: Path, host: HostFiles) -> str:
     """Return the safe's first key. Raises ConfigurationError unless the host encrypts to it."""
-    if not os.path.exists(safe / layout.SAFE_IDENTITY):
+    if not exists(safe / layout.SAFE_IDENTITY):
         why = f"{safe} has no {layout.SAFE_IDENTITY}"
         raise ConfigurationError(UPDATE_ACTION, why, hint="give --safe the folder of this set-up's safe")
     recipient = read_recipient(safe / layout.SAFE_IDENTITY)
@@ -138,7 +139,7 @@ def plan_update(safe: Path, host: HostFiles, cluster: Cluster, role_prefix: str 
         safe=safe,
         cluster=cluster,
         written={name: text for name, text in files.items() if read_existing(safe / name) != text.encode()},
-        removed=[name for name in derived if name not in files and os.path.exists(safe / name)],
+        removed=[name for name in derived if name not in files and exists(safe / name)],
         differences={name: list(describe_differences(former[name], new)) for name, new in documents.items()},
         server_changes=server_changes,
         new_login=new_login,
@@ -155,7 +156,7 @@ def apply_update(update: Update, now: datetime) -> Path | None:
         raise ConfigurationError(UPDATE_ACTION, f"{safe} is read-only", hint=hint)
     stamp = f"{now:%Y-%m-%dT%H-%M-%SZ}"
     folders = (safe / layout.SAFE_REPLACED / f"{stamp}-{number}" for number in count(1))
-    folder = next(free for free in folders if not os.path.lexists(free))
+    folder = next(free for free in folders if not exists(free, follow_symlinks=False))
     copies = NewFiles()
     for name in (*update.written, *update.removed):
         if (content := read_existing(safe / name)) is not None:
@@ -186,7 +187,7 @@ def _plan_login(safe: Path, cluster: Cluster, role: AppRole) -> tuple[list[Serve
 
 def _read_page(safe: Path) -> str:
     file = safe / layout.SAFE_PAGE
-    return read_text(file, f"read {file}") if os.path.exists(file) else ""
+    return read_text(file, f"read {file}") if exists(file) else ""
 
 
 def _read_former(file: Path) -> Fields:
@@ -199,7 +200,7 @@ def _read_former(file: Path) -> Fields:
 
 
 def _files_in(safe: Path, folder: str) -> list[str]:
-    return [f"{folder}/{file.name}" for file in sorted((safe / folder).glob("[!.]*")) if file.is_file()]
+    return [f"{folder}/{file.name}" for file in list_visible_files(safe / folder)]
 
 
 def _unknown_servers(host: HostFiles, former: Sequence[Fields]) -> tuple[str, ...]:
@@ -212,10 +213,10 @@ def _unknown_servers(host: HostFiles, former: Sequence[Fields]) -> tuple[str, ..
 
 def _lacking(safe: Path, host: HostFiles) -> Iterator[str]:
     for name in further_secrets(host.content):
-        if not os.path.exists(safe / layout.SECRETS / name):
+        if not exists(safe / layout.SECRETS / name):
             yield f"the Secret {name}"
     for file in filter(None, (host.own_connection.client_cert_file, host.own_connection.client_key_file)):
-        if not os.path.exists(safe / layout.SECRETS / os.path.basename(file)):
+        if not exists(safe / layout.SECRETS / os.path.basename(file)):
             yield file
 
 

@@ -37,8 +37,9 @@ async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
     configuration = Configuration()
     paths = [kubeconfig] if kubeconfig else default_kubeconfig().split(os.pathsep)
     doing = f"read the kubeconfig {os.pathsep.join(dict.fromkeys(map(redact_path, paths)))}"
-    files = find_kubeconfig_files(kubeconfig)
-    if not files and (kubeconfig or context or IN_POD_VARIABLE not in os.environ):
+    needs_file = bool(kubeconfig or context or IN_POD_VARIABLE not in os.environ)
+    files = find_kubeconfig_files(kubeconfig, has_pod_login=not needs_file)
+    if needs_file and not files:
         raise ConfigurationError(doing, "the file does not exist", hint="pass another file with --kubeconfig")
     try:
         if files:

@@ -27,6 +27,7 @@ from bao_backup.adapters.kubernetes.api.openid import OpenIdVerifyingLoader
 from bao_backup.core.decoding import LimitError
 from bao_backup.core.errors.base import one_line
 from bao_backup.host.file_names import may_be_secret, redact_path
+from bao_backup.host.paths import exists, may_exist
 from bao_backup.net.proxy import is_plain_on_network
 from bao_backup.user_input import MAX_DOCUMENT_BYTES, load_yaml, read_text
 
@@ -123,7 +124,12 @@ class Kubeconfig:
             "users": [ConfigNode(user_file, {"name": "it", "user": user}, user_file)],
         }
         config_loader = OpenIdVerifyingLoader(config, "it", config_base_path=None, config_persister=save)
-        await config_loader.load_and_set(login)
+        try:
+            await config_loader.load_and_set(login)
+        except ConfigException:
+            _raise_if_unreachable(cluster, cluster_file)
+            _raise_if_unreachable(user, user_file)
+            raise
         return login
 
     def _resolve_credentials(self, user: dict[str, Any], user_file: str) -> dict[str, Any]:
@@ -140,7 +146,9 @@ class Kubeconfig:
                 continue
             # The value may be a pasted secret. Joined to the folder, it would be shown as a path.
             if not os.path.exists(folder / user[field]) and may_be_secret(user[field]):
-                raise ConfigException(f"{field} {redact_path(user[field])} does not exist in {folder}")
+                raise ConfigException(
+                    f"{field} {redact_path(user[field])} is missing or unreadable in {folder}"
+                )
         if "tokenFile" in user:
             file = folder / user.pop("tokenFile")
             if "token" not in user or os.path.exists(file):
@@ -158,29 +166,31 @@ class Kubeconfig:
         return text
 
 
+def _raise_if_unreachable(entry: Mapping[str, Any], kubeconfig: str) -> None:
+    """Raise ConfigurationError for an unreachable file of a cluster or user. The library calls it missing."""
+    for field in ("certificate-authority", "client-certificate", "client-key"):
+        name = str(entry.get(field, ""))
+        if not may_be_secret(name):
+            exists(Path(kubeconfig).parent / name)
+
+
 def default_kubeconfig() -> str:
     """Return the path list in KUBECONFIG, or else the default path."""
     return os.environ.get("KUBECONFIG") or "~/.kube/config"
 
 
-def _may_exist(file: str) -> bool:
-    """Return whether the file exists, or permissions hide whether it does.
+def find_kubeconfig_files(kubeconfig: str, *, has_pod_login: bool) -> list[str]:
+    """Return the --kubeconfig file, or else the default files, omitting those that do not exist.
 
-    In the latter case, reading it reports the real cause.
+    An unreachable file is included, so that reading it fails: the next file may select another cluster.
     """
-    try:
-        os.stat(file)
-    except (OSError, ValueError) as error:
-        return isinstance(error, PermissionError)
-    return True
-
-
-def find_kubeconfig_files(kubeconfig: str) -> list[str]:
-    """Return the --kubeconfig file, or else the default files, omitting those that do not exist."""
     if kubeconfig:
-        return [kubeconfig] if _may_exist(kubeconfig) else []
+        return [kubeconfig] if may_exist(kubeconfig) else []
+    # A pod needs no kubeconfig, and its HOME may be another user's.
+    is_optional = has_pod_login and not os.environ.get("KUBECONFIG")
+    is_present = os.path.exists if is_optional else may_exist
     paths = (os.path.expanduser(path) for path in default_kubeconfig().split(os.pathsep))
-    return [path for path in paths if os.path.exists(path)]
+    return [path for path in paths if is_present(path)]
 
 
 def describe_kubeconfig_error(error: Exception) -> str:

@@ -47,6 +47,7 @@ from bao_backup.core.setup.document import new_document, sparing_earlier_backups
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.executor.setup.document_text import format_document
 from bao_backup.executor.setup.finished import is_finished
+from bao_backup.host.paths import exists
 from bao_backup.terminal.confirm import is_terminal
 from bao_backup.terminal.output import print_message, write_data
 
@@ -178,7 +179,7 @@ def init_command(  # noqa: PLR0913 - one for each option
         _check_can_confirm(prompter, non_interactive=non_interactive)
         update_safe(prompter, file, server, production)
         return
-    if file.exists():
+    if exists(file):
         if production and is_finished(file):
             report_finished(file, server, production.cluster, target)
             return
@@ -221,7 +222,7 @@ def init_command(  # noqa: PLR0913 - one for each option
         files.add_secret(secrets / RECEIVERS_SECRET, receivers)
         option = f"--notify-file {shell.quote(str(secrets / RECEIVERS_SECRET))}"
         print_message(f"serve will send notifications; for cron jobs, add {option}")
-    if not secrets.exists():
+    if not exists(secrets):
         files.add(secrets / ".gitignore", "*\n")
     files.add(file, text, 0o644)
     files.write()

@@ -18,6 +18,7 @@ from bao_backup.core.errors.server import LeaderLostError, LoginError
 from bao_backup.core.restore.preconditions import SNAPSHOT_PATH, Capabilities
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.setup.addresses import lacking_standbys
+from bao_backup.host.paths import exists
 from bao_backup.terminal.output import print_message
 from bao_backup.wiring import connect
 
@@ -68,7 +69,7 @@ class LoginPrompt:
         self.credentials = {}
         if method is AuthMethod.TOKEN:
             self.credentials = {"token": self._find_token()}
-        elif self._prompter.interactive and not (folder / SECRET_KEYS_BY_METHOD[name][0]).exists():
+        elif self._prompter.interactive and not exists(folder / SECRET_KEYS_BY_METHOD[name][0]):
             self.credentials = {
                 key: self._prompter.read_secret(f"Login: {key}") for key in SECRET_KEYS_BY_METHOD[name]
             }

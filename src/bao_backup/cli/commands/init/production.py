@@ -44,6 +44,7 @@ from bao_backup.executor.setup.host import installation_warnings
 from bao_backup.executor.setup.run import Answers, Layout, Plan, apply, plan_setup
 from bao_backup.executor.setup.safe import SavedSetup, check_apart, check_cluster_of_safe, read_safe
 from bao_backup.executor.setup.store import may_have_backups
+from bao_backup.host.paths import exists
 from bao_backup.terminal.output import print_error, print_message, print_warnings, write_data
 
 _TARGET_QUESTION = "Target, as s3://BUCKET/PREFIX?endpoint=URL&pathStyle=true, another URL, or a folder"
@@ -110,7 +111,7 @@ def set_up_production(
 
 def _in_safe(safe: Path, name: str) -> str:
     """Return the path of a file in the safe, or "" if it lacks that."""
-    return str(safe / name) if os.path.exists(safe / name) else ""
+    return str(safe / name) if exists(safe / name) else ""
 
 
 def _ask_safe(prompter: Prompter, option: str | None, folder: Path) -> Path:
@@ -214,7 +215,7 @@ def _ask_store(store: StorePrompt, safe: Path, name: str, target: Target, *, may
     """`may_create` is false for a safe's folder target: if that is missing, its disk is not mounted."""
     if target.path:
         check_apart(safe, Path(target.path), "the target")
-        if may_create and not os.path.lexists(target.path):
+        if may_create and not exists(target.path, follow_symlinks=False):
             store.reset()
             return
     store.ask(target, cluster_prefix(target.path_prefix, *name.split("/")))

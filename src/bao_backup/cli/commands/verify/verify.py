@@ -1,6 +1,5 @@
 """`bao-backup verify`: reads stored backups back and verifies them."""
 
-import os
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
@@ -16,7 +15,7 @@ from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.snapshot import has_store, require_store
-from bao_backup.cli.selection.stored_file import resolve_stored_file
+from bao_backup.cli.selection.stored_file import is_local_file, resolve_stored_file
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.timeouts import load_stall_timeout, parse_timeout
 from bao_backup.core.catalog.name_matching import is_id, parse_backup_path
@@ -181,7 +180,7 @@ def _is_file(name: str, source: ClusterSelection) -> bool:
 
     If it could name both, the stored backup wins, since only a backup's verification is recorded.
     """
-    if not os.path.isfile(name):
+    if not is_local_file(name):
         return False
     is_backup_name = name in {LATEST, OLDEST, RANDOM} or parse_backup_path(name) or is_id(name)
     if is_backup_name and has_store(source) and not name.startswith(("/", ".")):
