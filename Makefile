@@ -29,14 +29,14 @@ VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
 NEWEST := $(VENV)/newest
+REQUIRE := import ensurepip, sys; sys.version_info >= (3, 14) or sys.exit(1)
 # Prefer the environment's Python, then the one that .python-version names. In this folder, pyenv runs no other
 # version, even if it lacks that one, so the search is repeated outside.
-USABLE := import ensurepip, sys; sys.exit(1) if sys.version_info < (3, 14) else print(sys.executable)
 ifndef PYTHON
 PYTHON := $(shell for folder in . /; do for name in "$(CURDIR)/$(BIN)/python" python3.14 python3.15 python3; do \
-  (cd $$folder && "$$name" -c '$(USABLE)') 2>/dev/null && exit; done; done; echo python3)
+  (cd $$folder && "$$name" -c '$(REQUIRE); print(sys.executable)') 2>/dev/null && exit; done; done; echo python3)
 endif
-VERSION_OF = $(shell "$(1)" -c 'import sys; print(sys.version_info[:2])' 2>/dev/null)
+VERSION_OF = $(shell "$(1)" -c '$(REQUIRE); print(sys.version_info[:2])' 2>/dev/null)
 # The environment is rebuilt if it has another Python version, or its Python is gone.
 ifneq ($(call VERSION_OF,$(PYTHON)),$(or $(call VERSION_OF,$(BIN)/python),none))
 REBUILD := rebuild
@@ -259,10 +259,10 @@ lock: $(INSTALLED)
 	$(BIN)/python -m tools.release.bundled_python pin
 
 $(INSTALLED): requirements/installer.lock requirements/dev.lock pyproject.toml $(REBUILD)
-	@"$(PYTHON)" -c '$(USABLE)' >/dev/null 2>&1 || { echo "bao-backup needs Python 3.14 or later, with venv." \
+	@"$(PYTHON)" -c '$(REQUIRE)' 2>/dev/null || { echo "bao-backup needs Python 3.14 or later, with venv." \
 	  "See docs/start/get-python.md, or name one: make PYTHON=/path/to/python3.15 $(MAKECMDGOALS)" >&2; exit 1; }
 	@echo "installing into $(VENV) (once)"
-	@$(if $(REBUILD),"$(PYTHON)" -m venv --clear $(VENV))
+	@"$(PYTHON)" -m venv $(if $(REBUILD),--clear) $(VENV)
 	@$(BIN)/pip install --quiet --disable-pip-version-check --require-hashes --no-deps -r requirements/installer.lock
 	@$(BIN)/python -m tools.installer requirements/dev.lock
 	@$(BIN)/pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation -e .

@@ -84,9 +84,7 @@ def test_of_two_parallel_builds_one_builds_and_the_other_waits(hello: build.Targ
     assert "another build is under way: waiting for it" in messages
 
 
-def test_an_npm_package_is_installed_once_per_lock_by_the_pinned_node(
-    tmp_path: Path, cache: Path
-) -> None:
+def test_an_npm_package_is_installed_once_per_lock_by_the_pinned_node(tmp_path: Path, cache: Path) -> None:
     folder = tmp_path / "hello"
     folder.mkdir()
     about = {"name": "hello", "version": "1.0.0"}
