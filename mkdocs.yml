@@ -50,6 +50,7 @@ nav:
       - The first backup on Kubernetes: docs/start/kubernetes.md
       - Production on Kubernetes: docs/start/production-on-kubernetes.md
       - With Docker Compose: docs/start/compose.md
+      - Get Python: docs/start/get-python.md
   - How to:
       - Everyday work: docs/how-to/everyday.md
       - Keep it working: docs/how-to/keep-it-working.md

@@ -20,7 +20,8 @@ MENTION = re.compile(r"(?<![\w/.=-])bao-backup (?=[a-z])")
 OPTION = re.compile(r"(?<![\w-])--[a-z][a-z0-9-]*(?![\w*-])")
 OTHER_PROGRAM = re.compile(
     r"(?<![\w/.-])"
-    r"(?:age|apprise|aws|az|bao|gcloud|gpg|helm|kubectl|pipx?|s3cmd|systemctl|useradd|uv|vault) [a-z-]"
+    r"(?:age|apprise|aws|az|bao|gcloud|gpg|helm|kubectl|micromamba|pipx?|s3cmd|systemctl|useradd|uv|vault)"
+    r" [a-z-]"
 )
 END_OF_COMMAND = re.compile(rf"[;|,()]|\. |(?<!\\)\n|{MENTION.pattern}|{OTHER_PROGRAM.pattern}")
 #: The words that follow the program's name where it is the subject or the object of a sentence.

@@ -1,9 +1,10 @@
-"""The safe's page keeps the store's credentials away from a cloud's key service."""
+"""The safe's page: how it installs bao-backup, and keeps the store's credentials away from a key service."""
 
 import subprocess
 
 import pytest
 from tests.harness.page import blocks_of
+from tests.project.tree import ROOT
 
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target_url import parse_target_url
@@ -114,3 +115,10 @@ def test_with_another_seal_a_secret_is_restored_straight_from_the_store(seal):
     arguments, variables = restore_a_secret(text)
     assert (arguments[2], "AWS_ACCESS_KEY_ID" in variables) == ("latest", True)
     assert "key service" not in text
+
+
+def test_the_page_gets_python_with_the_commands_of_the_manual():
+    """A recovery host may have neither the manual nor a Python that is new enough."""
+    [install] = [block.text for block in blocks_of(page("shamir")) if block.heading == "Install bao-backup"]
+    get_python, _ = blocks_of((ROOT / "docs/start/get-python.md").read_text())
+    assert install.startswith(get_python.text)

@@ -73,7 +73,7 @@ def test_the_safes_instructions_recover_a_lost_three_node_cluster_and_its_host(r
     follow(reader, undo_a_mistake(reader, page, "A lost secret"))
     page.paste("Afterwards")
     assert is_valid(site, site.cluster.root_token), "this shell made no token, so its login must stay"
-    assert page.not_pasted == set()
+    assert page.not_pasted == {"Install bao-backup"}  # it would change this machine
     replace_the_host_by_the_manual(reader)
     assert set(wanted) <= set(site.backups())
 

@@ -29,6 +29,7 @@ backup, and its login can overwrite the cluster.
 
 The backups are in `@target`.
 To recover, you also need the seal's keys, access to the store, and the programs `bao-backup` and `@client`.
+If this machine lacks `bao-backup`, see "Install bao-backup" below.
 
 Always begin with "Start here". Then go to the section for your case:
 
@@ -284,6 +285,24 @@ from the machine, once you know that you have another copy of it.
 The safe holds copies of the host's settings. To refresh them, bring this folder to the backup host, and log
 in as an administrator. Then, in this folder, run
 `bao-backup init --production --update-safe --safe . --file @document`.
+
+## Install bao-backup
+
+On Debian and Ubuntu, install a release's package with `apt install ./bao-backup_*.deb`. It brings its own
+Python, so keep a copy of it beside this folder.
+
+From source, you need pipx and Python 3.14 or later, which Debian 12 and 13 and Ubuntu 24.04 lack. Download
+the program `micromamba`, as mamba.readthedocs.io describes. Then run this as root, in the source folder:
+
+```sh
+umask 022
+micromamba create --yes --prefix /opt/python3.15 --override-channels --channel conda-forge python=3.15
+ln -sf /etc/ssl/certs/ca-certificates.crt /opt/python3.15/ssl/cert.pem
+export PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin
+pipx install --python /opt/python3.15/bin/python3 '.[notify,gcp,azure]'
+```
+
+For "A lost host", also create the service's user and folders: see "Production in six commands" in the manual.
 
 ## A lost store or a changed CA
 

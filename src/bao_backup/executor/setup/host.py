@@ -20,7 +20,7 @@ _ENABLED_UNIT = Path("/etc/systemd/system/multi-user.target.wants", UNIT)
 _DEFAULT_FOLDER = Path("/etc/bao-backup")
 _INSTALL_HINT = (
     "use cron, or install the Debian package, or install with umask 022 and"
-    " PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin"
+    " PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin, and give pipx a --python outside /root and /home"
 )
 
 
