@@ -118,10 +118,18 @@ def test_backup_fails_for_an_unreachable_document(folder, command):
 
 
 @pytest.mark.usefixtures("server")
-def test_backup_ignores_broken_links_and_unreachable_entries_that_are_no_documents(folder, command, world):
+@pytest.mark.parametrize("destination", ["unmounted/other.yaml", "other.yaml"], ids=["dangling", "loop"])
+def test_backup_fails_for_a_broken_link_to_a_document(folder, command, destination):
+    (folder / "other.yaml").symlink_to(destination)
+    answer = command("backup", config=folder)
+    assert answer.code == 1
+    assert "other.yaml" in answer.error_line
+
+
+@pytest.mark.usefixtures("server")
+def test_backup_ignores_unreachable_entries_that_are_no_documents(folder, command, world):
     unreachable(folder / "notes.txt")
-    (folder / "gone.yaml").symlink_to("nowhere")
-    (folder / "loop.yaml").symlink_to("loop.yaml")
+    (folder / ".#prod.yaml").symlink_to("an editor's lock")
     assert command("backup", config=folder).code == 0
     assert world.files()
 
@@ -146,6 +154,8 @@ def test_a_manager_reports_an_unreachable_document_and_reads_the_others(folder, 
     real.unlink()
     real.write_text(text)
     assert settle() == (["other", "prod"], 0)
+    real.unlink()
+    assert settle() == (["prod"], 1)
 
 
 @pytest.mark.parametrize("verb", ["verify", "inspect", "restore"])

@@ -61,7 +61,6 @@ EXEMPT = {
         "adapters/kubernetes/api/kubeconfigs.py:find_kubeconfig_files",
         "adapters/storage/credentials/user_login.py:login_file_exists",
         "executor/setup/finished.py:is_taken_on_host",
-        "executor/setup/host.py:find_other_service",
         "executor/setup/host.py:own_command",
         "executor/setup/variables.py:find_ca_variables",
     ),

@@ -18,7 +18,7 @@ from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
 from bao_backup.core.documents.restore import RESTORE_KIND
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
 from bao_backup.host.file_names import redact_path
-from bao_backup.host.paths import is_dir, is_fifo, is_file, may_be_file
+from bao_backup.host.paths import exists, is_dir, is_fifo, is_file, may_be_file
 from bao_backup.user_input import MAX_DOCUMENT_BYTES, load_json, load_yaml, read_text, unreadable_file_error
 
 DOCUMENT_SUFFIXES = (".yaml", ".yml", ".json")
@@ -101,8 +101,8 @@ class Document(NamedTuple):
 def document_files(path: Path) -> list[Path]:
     """Return the file itself, or a folder's document files sorted by name.
 
-    An unreachable entry is included, so that reading it fails. Raises ConfigurationError if the path itself
-    is absent or unreachable.
+    An unreachable entry is included, so that reading it fails. So is a broken link, whose disk may just not
+    be mounted. Raises ConfigurationError if the path itself is absent or unreachable.
     """
     try:
         if is_dir(path):
@@ -111,7 +111,7 @@ def document_files(path: Path) -> list[Path]:
                 for entry in path.iterdir()
                 if entry.suffix in DOCUMENT_SUFFIXES and not entry.name.startswith(".")
             )
-            return sorted(entry for entry in candidates if may_be_file(entry))
+            return sorted(entry for entry in candidates if may_be_file(entry) or not exists(entry))
     except OSError as error:
         raise unreadable_file_error(path, f"read the folder {path}", error) from error
     if is_fifo(path):
