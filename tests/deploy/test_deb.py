@@ -245,7 +245,7 @@ chown -R root:bao-backup .
 chmod -R u=rwX,g=rX,o= .
 
 # A zone that only the system has.
-fails Trial/Only bao-backup serve --dry-run --config clusters.yaml
+fails timeZone bao-backup serve --dry-run --config clusters.yaml
 install -D -m 644 /usr/share/zoneinfo/Asia/Tokyo /usr/share/zoneinfo/Trial/Only
 systemctl set-environment AWS_EC2_METADATA_DISABLED=true
 systemctl enable --now bao-backup
@@ -254,13 +254,16 @@ fails ^0 grep -cz ^SSL_CERT "/proc/$(systemctl show --value -p MainPID bao-backu
 
 # A CA that only the system has. The service needs no restart.
 notify() { bao-backup notify test --notify https://127.0.0.1:8443/hook; }
-fails certificate bao-backup trigger server --wait
-fails certificate bao-backup trigger store --wait
+# With --wait, these would wait for all retries.
+bao-backup trigger server
+bao-backup trigger store
+eventually says 'server BackupBlocked: ServerUntrusted' journalctl -u bao-backup
+eventually says 'store BackupFailed: StorageUntrusted' journalctl -u bao-backup
 fails certificate notify
 install -m 644 ca.crt /usr/local/share/ca-certificates/trial.crt
 update-ca-certificates >/dev/null
-bao-backup trigger server --wait
-bao-backup trigger store --wait
+bao-backup trigger server --wait --timeout 3m
+bao-backup trigger store --wait --timeout 3m
 notify
 # Each variable replaces one of OpenSSL's two defaults, and the other one is enough.
 SSL_CERT_FILE=/nowhere notify
