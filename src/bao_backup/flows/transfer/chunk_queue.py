@@ -14,8 +14,8 @@ from bao_backup.flows.cancellation import Cancellation
 
 #: How often a waiting thread checks for a cancellation, in seconds.
 CANCEL_POLL_INTERVAL = 0.25
-#: The capacity of a queue, in chunks of at most 1 MiB.
-MAX_QUEUED_CHUNKS = 4
+#: The capacity of a queue, in chunks of at most 1 MiB. Two keep both threads busy, and more only take memory.
+MAX_QUEUED_CHUNKS = 2
 
 
 def _no_op() -> None:
