@@ -9,7 +9,7 @@ from bench.report import Row, mebibytes, seconds, spread
 from bench.usage.figures import Figure, Pair, Usage, wall
 
 #: The memory limit of a run with static keys, in MiB.
-PEAK_LIMIT = 90
+PEAK_LIMIT = 100
 
 
 def timed(what: str, pairs: Sequence[Pair], target: float | None = None, figure: Figure = wall) -> Row:

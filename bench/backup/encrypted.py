@@ -47,6 +47,6 @@ def encrypted(outer: Stage, plan: Plan) -> Section:
     rows = [
         timed("encrypted into S3", pairs, 1.0),
         timed("encrypted into S3, CPU time", pairs, figure=processor),
-        most_memory("peak memory", (each.ours for each in pairs), 100),
+        most_memory("peak memory", (each.ours for each in pairs), 110),
     ]
     return Section("Encrypted backups", MEANING.format(size=size_in_words(load.size), runs=plan.runs), rows)

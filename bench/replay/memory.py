@@ -24,8 +24,9 @@ from tests.harness.storage.minio import ROOT
 IDENTITY_LIMIT = 130
 
 MEMORY = """\
-Peak memory of a run with static keys, on a replayed snapshot. The stores are MinIO, fake-gcs-server and
-Azurite. Rounds: {runs}."""
+Peak memory of a run with static keys, on a snapshot that is replayed over TLS. S3 is MinIO over TLS. GCS and
+Azure are fake-gcs-server and Azurite, without TLS. An upload holds up to three parts of 10 MiB, and fewer
+if the store keeps up, so peaks can differ by a whole part. Rounds: {runs}."""
 IDENTITIES = "Such a run loads the vendor's library. The identity services are stand-ins. Rounds: {runs}."
 
 
@@ -39,8 +40,8 @@ def memory(stage: Stage, plan: Plan) -> Section:
         rows = _peaks(stage, small, {"S3": stage.target, **emulated}, PEAK_LIMIT, plan.runs)
     rows += _peaks(stage, large, {"S3": stage.target}, PEAK_LIMIT, 1)
     summary = (
-        f"With static keys, a backup of {size_in_words(small)} into S3 needs {rows[0].ours} of memory. "
-        f"One of {size_in_words(large)} needed {rows[-1].ours}."
+        f"With static keys, a backup of {size_in_words(small)} into S3 over TLS needs {rows[0].ours} "
+        f"of memory. One of {size_in_words(large)} needed {rows[-1].ours}."
     )
     return Section("Memory", MEMORY.format(runs=plan.runs), rows, summary=summary)
 

@@ -72,12 +72,12 @@ def targets(section: dict[str, Any]) -> list[float | None]:
 def test_benchmarks_on_real_servers_run_and_report_their_performance_targets(tmp_path: Path) -> None:
     """The cases themselves check that each contender stored a whole snapshot and restored the data."""
     found = measured(tmp_path, "real")
-    assert targets(found["backup"]) == [1.1, None, None, None, 1.25, 90]
-    assert targets(found["encrypted"]) == [1.0, None, 100]
+    assert targets(found["backup"]) == [1.1, None, None, None, 1.25, 100]
+    assert targets(found["encrypted"]) == [1.0, None, 110]
     with_sha = ["Vault, 2 MiB, 1 KiB"] if has_sha_extensions() else []
     shown = [what for what, row in found["servers"]["rows"].items() if row["for_users"]]
     assert shown == ["OpenBao, 12 MiB, 64 KiB, no SHA", *with_sha, "Vault, 2 MiB, 1 KiB, no SHA"]
-    assert targets(found["restore"]) == [1.1, None, None, 1.5, 90]
+    assert targets(found["restore"]) == [1.1, None, None, 1.5, 100]
     assert found["restore"]["rows"]["OpenBao, 4 MiB: confirmed / data back"]["least"] > 1
 
 
@@ -89,7 +89,7 @@ def test_the_disaster_benchmark_runs_and_reports_its_performance_targets(tmp_pat
 def test_the_history_benchmark_runs_and_counts_about_three_requests_for_each_backup(tmp_path: Path) -> None:
     """The case itself checks that the history has opened every backup, and found the loss."""
     section = measured(tmp_path, "history")["history"]
-    assert targets(section) == [1.0, 3.1, 90]
+    assert targets(section) == [1.0, 3.1, 100]
     assert 3 <= section["rows"]["requests for each backup"]["value"] < 3.5
 
 
@@ -99,8 +99,8 @@ def test_benchmarks_with_a_replayed_snapshot_run_with_bounded_peak_memory(tmp_pa
     These limits are possible because a run holds only a few parts of a snapshot and one cloud's library.
     """
     found = measured(tmp_path, "replayed")
-    assert targets(found["catalogue"]) == [None, 1.5, 90]
-    assert targets(found["memory"]) == [90] * 4
+    assert targets(found["catalogue"]) == [None, 1.5, 100]
+    assert targets(found["memory"]) == [100] * 4
     assert found["memory"]["rows"]["S3, 256 MiB"]["value"] < 110
     assert [row["value"] <= row["target"] == 130 for row in found["identities"]["rows"].values()] == [
         True
