@@ -254,7 +254,7 @@ fails ^0 grep -cz ^SSL_CERT "/proc/$(systemctl show --value -p MainPID bao-backu
 
 # A CA that only the system has. The service needs no restart.
 notify() { bao-backup notify test --notify https://127.0.0.1:8443/hook; }
-# With --wait, these would wait for all retries.
+# Without --wait: the manager holds back a backup until it trusts the server.
 bao-backup trigger server
 bao-backup trigger store
 eventually says 'server BackupBlocked: ServerUntrusted' journalctl -u bao-backup
