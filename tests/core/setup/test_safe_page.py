@@ -120,5 +120,5 @@ def test_with_another_seal_a_secret_is_restored_straight_from_the_store(seal):
 def test_the_page_gets_python_with_the_commands_of_the_manual():
     """A recovery host may have neither the manual nor a Python that is new enough."""
     [install] = [block.text for block in blocks_of(page("shamir")) if block.heading == "Install bao-backup"]
-    get_python, _ = blocks_of((ROOT / "docs/start/get-python.md").read_text())
+    get_python, *_ = blocks_of((ROOT / "docs/start/get-python.md").read_text())
     assert install.startswith(get_python.text)

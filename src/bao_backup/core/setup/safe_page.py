@@ -296,7 +296,8 @@ the program `micromamba`, as mamba.readthedocs.io describes. Then run this as ro
 
 ```sh
 umask 022
-micromamba create --yes --prefix /opt/python3.15 --override-channels --channel conda-forge python=3.15
+test -x /opt/python3.15/bin/python3 ||
+  micromamba create --yes --prefix /opt/python3.15 --override-channels --channel conda-forge python=3.15
 ln -sf /etc/ssl/certs/ca-certificates.crt /opt/python3.15/ssl/cert.pem
 export PIPX_HOME=/opt/pipx PIPX_BIN_DIR=/usr/local/bin
 pipx install --python /opt/python3.15/bin/python3 '.[notify,gcp,azure]'
