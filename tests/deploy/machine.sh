@@ -10,7 +10,7 @@ if [ $$ != 1 ]; then
   group=$(mktemp -d "$1/groups/machine-XXXXXX")
   trap 'find "$group" -depth -type d -exec rmdir {} +' EXIT
   sh -c 'echo $$ > "$0/cgroup.procs"; exec "$@"' "$group" \
-    timeout -s KILL 600 unshare --mount --pid --net --ipc --uts --cgroup --kill-child sh "$0" "$1" "$2"
+    timeout -s KILL 1200 unshare --mount --pid --net --ipc --uts --cgroup --kill-child sh "$0" "$1" "$2"
   exit
 fi
 # The copy has none of this machine's own state, configuration or logins: whiteouts hide them

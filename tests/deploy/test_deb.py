@@ -21,6 +21,8 @@ from tools.release import bundled_python, project_version
 
 pytestmark = [
     pytest.mark.servers,
+    # Building the package, or one trial, takes up to ten minutes beside all other parts.
+    pytest.mark.timeout(2700),
     pytest.mark.skipif(not shutil.which("dpkg-deb"), reason="needs Debian or Ubuntu"),
 ]
 needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root, to boot a copy of this machine")
