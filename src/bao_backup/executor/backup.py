@@ -24,7 +24,7 @@ from bao_backup.executor.targets.nesting import describe_nesting
 from bao_backup.flows.backup.diagnosis import TargetDiagnosis, diagnose_target
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
 from bao_backup.flows.retention.continuity import InventoryWatch
-from bao_backup.flows.retention.pins import retry_exemptions
+from bao_backup.flows.retention.exemptions import retry_exemptions
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Reporter, Store
 from bao_backup.wiring import (

@@ -21,13 +21,8 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.retention.exemption import Exemption
 from bao_backup.core.storage.facts import EXPIRY_TAG, ExpiryRule, SparedPins, StoreFacts, UnknownFact
 from bao_backup.core.storage.providers import Provider
-from bao_backup.flows.retention.pins import (
-    delete_mark,
-    exempt_if_pinned,
-    exempt_pinned,
-    pin_backup,
-    remove_exemption,
-)
+from bao_backup.flows.retention.exemptions import exempt_if_pinned, exempt_pinned, remove_exemption
+from bao_backup.flows.retention.pins import delete_mark, pin_backup
 
 KEY = "default/prod/2026-01-01T00-00-00Z-0a1b2c3d.snap"
 TAGGED = {EXPIRY_TAG: "true"}

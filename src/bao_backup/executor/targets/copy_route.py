@@ -19,7 +19,7 @@ from bao_backup.core.targets.copies import keys_to_decrypt, missing_copies
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.verdicts import collect_verdicts
 from bao_backup.flows.retention.copy_continuity import CopyContinuity
-from bao_backup.flows.retention.pins import (
+from bao_backup.flows.retention.exemptions import (
     Unexempted,
     exempt_pinned_copies,
     may_need_object_hold_update,

@@ -16,7 +16,8 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_time
 from bao_backup.core.retention.holds import Pin
-from bao_backup.flows.retention.pins import exempt_pinned, pin_backup
+from bao_backup.flows.retention.exemptions import exempt_pinned
+from bao_backup.flows.retention.pins import pin_backup
 from bao_backup.ports import Store
 
 PIN_DAYS = 30

@@ -28,7 +28,8 @@ from bao_backup.core.errors.verification import (
 )
 from bao_backup.flows.attestations.history import save_attestation_to_history
 from bao_backup.flows.attestations.statements import attest, read_attestation
-from bao_backup.flows.retention.pins import delete_mark, exempt_if_pinned
+from bao_backup.flows.retention.exemptions import exempt_if_pinned
+from bao_backup.flows.retention.pins import delete_mark
 from bao_backup.flows.verify.source import SnapshotSource, may_record
 from bao_backup.ports import Store
 
