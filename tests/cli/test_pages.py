@@ -157,10 +157,10 @@ def test_the_readmes_document_yields_a_daily_job_with_the_expected_name_key_and_
 def test_each_document_shown_in_the_docs_passes_strict_parsing(
     page: Path, document: dict[str, object]
 ) -> None:
-    """Users copy these documents, and change only the names and the public keys."""
+    """Users copy these documents, and change only the names, the public keys and the time."""
     text = re.sub(
         r"age1\.\.\.", lambda _: str(x25519.Identity.generate().to_public()), yaml.safe_dump(document)
     )
-    document = yaml.safe_load(text)
+    document = yaml.safe_load(text.replace("<output of date -u +%FT%TZ>", "2026-11-22T09:30:00Z"))
     parse = {"OpenBaoCluster": parse_cluster, "OpenBaoRestore": parse_restore}[str(document["kind"])]
     assert parse(document, strict=True), page

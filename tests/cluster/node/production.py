@@ -4,6 +4,7 @@ import os
 import re
 import sys
 from contextlib import ExitStack
+from datetime import UTC, datetime
 
 import yaml
 from tests.cli.world import NO_METADATA_SERVICES
@@ -136,6 +137,7 @@ class ProductionSite(Running):
             "quay.io/openbao/": "localhost/",
             "registry.example/bao-backup": image.NAME.replace(":", "\n  tag: "),
             ' * * *"': ' 29 2 *"',  # so no scheduled backup starts during the test
+            "<output of date -u +%FT%TZ>": f"{datetime.now(UTC):%FT%TZ}",
             "8200:8200": f"{port}:8200",
             "127.0.0.1:8200": f"127.0.0.1:{port}",
             "<URL of a dead man's switch>": f"{self.receiver.url}/ping",

@@ -81,7 +81,7 @@ def test_init_spares_earlier_backups_if_new_store_users_cannot_list_them_yet(hos
     assert new.spec["backup"]["retention"] == retention
     other = Host(tmp_path / "accepting", host.cluster)
     other.init(*options, "--accept-existing-backups")
-    assert "keepBefore" not in other.spec["backup"]["retention"]
+    assert "keepBefore" in other.spec["backup"]["retention"]
 
     minio.install_client(tmp_path / "bin")
     variables = {"MC_ALIAS": "store", "PATH": f"{tmp_path / 'bin'}:{os.defpath}"}

@@ -97,11 +97,10 @@ class Answers:
     def may_delete_earlier_backups(self) -> bool:
         """Whether the retention applies to backups that the cluster's folder may have.
 
-        A safe's `keepBefore` does not cover the backups that were made since.
+        A new set-up spares them, but a safe's `keepBefore` does not cover the backups that were made since.
         """
         retention = retention_of(self.base["spec"]["backup"])
-        spares_all = self.saved is None and "keepBefore" in retention
-        return bool(retention) and not spares_all and may_have_backups(self.existing)
+        return self.saved is not None and bool(retention) and may_have_backups(self.existing)
 
 
 @dataclass(frozen=True)

@@ -83,7 +83,7 @@ def set_up_production(
     else:
         name = _ask_name(prompter, options.cluster)
         target = _ask_target(prompter, store, target_option, paths.safe, name)
-        if may_have_backups(store.existing) and not options.accept_existing_backups:
+        if may_have_backups(store.existing):
             backup = sparing_earlier_backups(backup, datetime.now(UTC))
         base = _base_document(name, target, backup)
     if account := storage_account_of_shell(target, store.users[Purpose.BACKUP]):
@@ -263,7 +263,7 @@ def _confirm(prompter: Prompter, plan: Plan, options: ProductionOptions) -> None
         why = "the safe is new, but the target already has backups under this name, so nothing was changed"
         hint = (
             "after the loss of a host, give its --safe; a copy needs its own --target;"
-            " to let the new retention delete them, add --accept-existing-backups"
+            " to keep them, and store new backups beside them, add --accept-existing-backups"
         )
         raise ConfigurationError(SETUP_ACTION, why, hint=hint)
     confirm_plan(prompter, plan.other_addresses, options, SETUP_ACTION)

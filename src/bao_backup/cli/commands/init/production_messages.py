@@ -90,8 +90,10 @@ def _notes(plan: Plan) -> Iterator[str]:
     """Yield what is worth knowing, though nothing is wrong."""
     answers = plan.answers
     if answers.may_delete_earlier_backups:
-        whose = "The safe's retention, which may be out of date," if answers.saved else "This retention"
-        yield f"{whose} will also delete earlier backups of {answers.name} in this target."
+        yield (
+            "The safe's retention, which may be out of date, will also delete earlier backups of"
+            f" {answers.name} in this target."
+        )
     for address in missing_from(
         plan.document["spec"]["connection"]["addresses"], answers.cluster.given_addresses
     ):

@@ -76,7 +76,7 @@ _OPTIONS = (
     click.option(
         "--accept-existing-backups",
         is_flag=True,
-        help="With a new safe: let the retention apply to earlier backups.",
+        help="With a new safe: accept a target that has earlier backups. They are kept.",
     ),
 )
 
