@@ -20,6 +20,7 @@ from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.retention.continuity import fork_hint
 from bao_backup.core.retention.plan import count_deferred_deletions, spare_backup
+from bao_backup.core.retention.turns import FolderHistory
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
 from bao_backup.core.run.settings import SecondaryRules
@@ -46,7 +47,7 @@ from bao_backup.executor.tasks.verdicts import result_from_verdicts
 from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.retention.plan import JustifiedPlan
-from bao_backup.flows.retention.turns import check_no_turns
+from bao_backup.flows.retention.turns import check_newest_is_own
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.verify.verify import VerifiedBackup
@@ -282,8 +283,7 @@ def _is_for_sources_cluster(
 ) -> bool:
     """Whether the plan is for the cluster of the sources' newest good backup, or either one is unknown.
 
-    Raises if the destination has several clusters' backups, and clusters take turns in that source. A
-    recovery is allowed for, since `copy` has no option that names the cluster.
+    Raises if the destination has several clusters' backups, and so has that source, except after a recovery.
     """
     if not justified.cluster_id:
         return True
@@ -291,7 +291,9 @@ def _is_for_sources_cluster(
         store = source.selected.store
         if source_id := read_cluster_id(store, source.backups):
             if set(justified.receipt_ids.values()) - {"", justified.cluster_id}:
-                check_no_turns(store, source.backups, {}, context.cancellation, allow_recovery=True)
+                check_newest_is_own(
+                    store, source.backups, {}, context.cancellation, allowed=FolderHistory.RECOVERY
+                )
             return source_id == justified.cluster_id
     return True
 
