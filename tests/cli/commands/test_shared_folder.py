@@ -61,17 +61,20 @@ def test_prune_deletes_only_backups_of_the_cluster_that_the_server_reports(comma
 
 
 @pytest.mark.parametrize(
-    ("history", "code", "expected"),
+    ("by", "history", "code", "expected"),
     [
-        ("sss", 0, "..s"),
-        ("ppss", 0, "pp.s"),
-        ("pspspp", 1, "pspspp"),
-        ("ssps", 1, "ssps"),
-        ("spsx", 1, "spsx"),
+        ("document", "sss", 0, "..s"),
+        ("document", "ppss", 1, "ppss"),
+        ("document", "sppp", 1, "sppp"),
+        ("document", "ssps", 1, "ssps"),
+        ("url", "sss", 0, "..s"),
+        ("url", "ppss", 0, "pp.s"),
+        ("url", "pspspp", 1, "pspspp"),
+        ("url", "ssps", 1, "ssps"),
+        ("url", "spsx", 1, "spsx"),
     ],
 )
-@pytest.mark.parametrize("by", ["document", "url"])
-def test_without_an_id_prune_goes_by_the_newest_backup_unless_clusters_took_turns(
+def test_without_an_id_prune_goes_by_the_newest_backup_unless_it_may_be_a_neighbours(
     command, world, by, history, code, expected
 ):
     left = fill(world, history)
@@ -216,7 +219,9 @@ def test_a_secondary_targets_retention_goes_by_the_servers_id(command, world, ar
     [
         pytest.param("ssxxs", 0, "..xxs", id="a recovery"),
         pytest.param("sxsys", 0, ".x.ys", id="two recoveries"),
+        pytest.param("sss", 0, "..s", id="one cluster"),
         pytest.param("pspspp", 1, "pspspp", id="neighbours"),
+        pytest.param("sppp", 1, "sppp", id="a neighbour that lives on"),
     ],
 )
 def test_without_an_id_copy_prunes_after_a_recovery_but_not_among_neighbours(

@@ -2,21 +2,21 @@
 
 import pytest
 
-from bao_backup.core.retention.turns import count_returning_clusters
+from bao_backup.core.retention.turns import FolderHistory, classify_history
 
 
 @pytest.mark.parametrize(
-    ("history", "count"),
+    ("oldest_first", "expected"),
     [
-        pytest.param("", 0, id="empty"),
-        pytest.param("aaa", 0, id="one cluster"),
-        pytest.param("aabbc", 0, id="rebuilds"),
-        pytest.param("a-a-b-b", 0, id="unknown IDs are no turns"),
-        pytest.param("aabba", 1, id="a recovery"),
-        pytest.param("abaca", 1, id="two recoveries"),
-        pytest.param("abac", 1, id="a rebuild after a recovery"),
-        pytest.param("ab-ab", 2, id="neighbours"),
+        pytest.param("", FolderHistory.ONE_CLUSTER, id="empty"),
+        pytest.param("aa-a", FolderHistory.ONE_CLUSTER, id="one cluster"),
+        pytest.param("aabbc", FolderHistory.REBUILD, id="rebuilds"),
+        pytest.param("a-a-b-b", FolderHistory.REBUILD, id="unknown IDs are no turns"),
+        pytest.param("aabba", FolderHistory.RECOVERY, id="a recovery"),
+        pytest.param("abaca-", FolderHistory.RECOVERY, id="two recoveries"),
+        pytest.param("abac", FolderHistory.TURNS, id="another cluster after a recovery"),
+        pytest.param("ab-ab", FolderHistory.TURNS, id="neighbours"),
     ],
 )
-def test_a_cluster_returns_if_it_has_backups_on_both_sides_of_anothers(history, count):
-    assert count_returning_clusters(letter.strip("-") for letter in history) == count
+def test_a_folders_history_depends_on_which_clusters_came_back(oldest_first, expected):
+    assert classify_history(letter.strip("-") for letter in reversed(oldest_first)) is expected

@@ -2,14 +2,27 @@
 
 from collections import Counter
 from collections.abc import Iterable
+from enum import Enum, auto
 from itertools import groupby
 
 
-def count_returning_clusters(cluster_ids: Iterable[str]) -> int:
-    """Return how many clusters made a backup again after another cluster's.
+class FolderHistory(Enum):
+    """What the order of a folder's backups suggests."""
 
-    `cluster_ids` are those of a folder's backups, in their order. An empty one is unknown, and is ignored.
-    After a rebuild, no cluster returns. After a recovery, only the restored one does.
-    """
-    turns = Counter(cluster_id for cluster_id, _ in groupby(filter(None, cluster_ids)))
-    return sum(count > 1 for count in turns.values())
+    ONE_CLUSTER = auto()
+    #: Each cluster followed another. A dead cluster and its living neighbour look the same.
+    REBUILD = auto()
+    #: Only the cluster of the newest backup came back after another one.
+    RECOVERY = auto()
+    TURNS = auto()
+
+
+def classify_history(cluster_ids: Iterable[str]) -> FolderHistory:
+    """Classify a folder by the cluster IDs of its backups, newest first. An empty ID is ignored."""
+    turns = [cluster_id for cluster_id, _ in groupby(filter(None, cluster_ids))]
+    if len(turns) <= 1:
+        return FolderHistory.ONE_CLUSTER
+    returning = [cluster_id for cluster_id, count in Counter(turns).items() if count > 1]
+    if not returning:
+        return FolderHistory.REBUILD
+    return FolderHistory.RECOVERY if returning == turns[:1] else FolderHistory.TURNS

@@ -12,6 +12,7 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.retention.plan import Plan, depends_on_time, plan_retention
 from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.retention.turns import FolderHistory
 from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
 from bao_backup.core.run.result import build_failure_result
 from bao_backup.core.run.settings import RunSettings
@@ -19,7 +20,7 @@ from bao_backup.executor.own_cluster import find_own_cluster_id
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.retention.plan import JustifiedPlan, build_justified_plan, check_store_clock
 from bao_backup.flows.retention.prune import execute_plan
-from bao_backup.flows.retention.turns import check_cluster_has_backups, check_no_turns
+from bao_backup.flows.retention.turns import check_cluster_has_backups, check_newest_is_own
 from bao_backup.flows.run_context import RunContext
 
 
@@ -63,7 +64,7 @@ class PruneOutcome:
 def plan(request: PruneRequest, context: RunContext) -> JustifiedPlan:
     """Decide which of the cluster's backups to keep, and read the receipts that justify the deletions.
 
-    If nobody tells the cluster's ID, it is that of the newest backup. Raises if clusters then took turns,
+    If nobody tells the cluster's ID, it is that of the newest backup. Raises if that may be a neighbour's,
     or if only other clusters than the requested one have backups.
     """
     selected = request.selected
@@ -77,7 +78,9 @@ def plan(request: PruneRequest, context: RunContext) -> JustifiedPlan:
     if request.cluster_id:
         check_cluster_has_backups(selected.store, backups, known_ids, context.cancellation, cluster_id)
     elif not cluster_id:
-        check_no_turns(selected.store, backups, known_ids, context.cancellation)
+        # A URL means the folder's current cluster. A document means its own, which may be dead.
+        allowed = FolderHistory.REBUILD if selected.settings is None else FolderHistory.ONE_CLUSTER
+        check_newest_is_own(selected.store, backups, known_ids, context.cancellation, allowed=allowed)
     return justified
 
 

@@ -1,4 +1,4 @@
-"""Stops retention from taking the wrong cluster for its own: one of several that take turns, or a typo."""
+"""Stops retention from taking the wrong cluster for its own: a neighbour in its folder, or a typo."""
 
 from collections.abc import Mapping, Sequence
 
@@ -8,34 +8,34 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_names
-from bao_backup.core.retention.turns import count_returning_clusters
+from bao_backup.core.retention.turns import FolderHistory, classify_history
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.storage.read import Readable, map_concurrently, read_receipt
 
 _MAX_NAMED_CLUSTERS = 4
 _HINT = (
-    "try again with a document whose servers are up and unsealed, or give prune the --cluster-id of your"
+    "try again with a document whose servers are up and unsealed, or give the --cluster-id of your"
     " cluster; bao-backup show prints the ID in one of its backups"
 )
 
 
-def check_no_turns(
+def check_newest_is_own(
     store: Readable,
     backups: Sequence[StoredBackup],
     known_ids: Mapping[str, str],
     stop: Cancellation,
     *,
-    allow_recovery: bool = False,
+    allowed: FolderHistory,
 ) -> None:
-    """Raise ConfigurationError if the good backups show that clusters took turns in their folder.
+    """Raise ConfigurationError unless the newest good backup may stand in for an unknown cluster ID.
 
-    Safety backups and moved backups are no turns. `known_ids` has the cluster IDs of the receipts that were
-    read already, by key. With `allow_recovery`, a single cluster may return. Raises StorageError if a receipt
-    cannot be read, since that may hide a turn.
+    It may in a folder of one cluster, and in one with the `allowed` history. Safety backups and moved backups
+    do not count. `known_ids` has the cluster IDs of the receipts that were read already, by key. Raises
+    StorageError if a receipt cannot be read, since that may hide a cluster.
     """
     cluster_ids = _read_cluster_ids(store, backups, known_ids, stop)
-    if count_returning_clusters(cluster_ids) > int(allow_recovery):
-        why = f"the clusters {_format_ids(cluster_ids)} took turns in the folder, so nothing was deleted"
+    if classify_history(cluster_ids) not in {FolderHistory.ONE_CLUSTER, allowed}:
+        why = f"the folder has backups of the clusters {_format_ids(cluster_ids)}, so nothing was deleted"
         raise ConfigurationError(_describe_task(store), why, hint=_HINT)
 
 
@@ -48,7 +48,7 @@ def check_cluster_has_backups(
 ) -> None:
     """Raise ConfigurationError if only other clusters have good backups here, as after a typo in the ID.
 
-    Takes `known_ids` and raises StorageError like `check_no_turns`.
+    Takes `known_ids` and raises StorageError like `check_newest_is_own`.
     """
     if cluster_id in known_ids.values():
         return

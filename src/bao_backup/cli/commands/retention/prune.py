@@ -101,7 +101,7 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
     default="",
     metavar="ID",
     help="If clusters share the folder, prune the one with this ID. Default: the ID that the"
-    " document's servers report, or else that of the newest backup, unless clusters took turns.",
+    " document's servers report. With --target, that of the newest backup, unless clusters took turns.",
 )
 @click.option("--dry-run", is_flag=True, help="Show what would be deleted and why, without deleting.")
 @click.option("--timeout", metavar="DURATION", help="Stop after this time. The next prune continues.")
