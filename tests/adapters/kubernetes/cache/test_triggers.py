@@ -25,6 +25,10 @@ def applied(annotations):
         ([], "", False),
         ([owner("kustomize-controller", "Apply", TRIGGER_ANNOTATION)], "", True),
         ([owner("helm", "Update", TRIGGER_ANNOTATION)], "", True),
+        ([owner("helm-controller", "Update", TRIGGER_ANNOTATION)], "", True),
+        ([owner("argocd-application-controller", "Update", TRIGGER_ANNOTATION)], "", True),
+        ([owner("argocd", "Update", TRIGGER_ANNOTATION)], "", True),
+        ([owner("argocd-server", "Update", TRIGGER_ANNOTATION)], "", False),  # an edit in Argo CD's UI
         ([owner("kubectl-replace", "Update", TRIGGER_ANNOTATION)], "", True),
         (
             [owner("flux", "Apply", "note"), owner("kubectl-annotate", "Update", TRIGGER_ANNOTATION)],

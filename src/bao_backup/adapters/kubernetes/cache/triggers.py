@@ -17,7 +17,18 @@ from bao_backup.core.documents.api_groups import GROUPS
 
 _KEYS = (REQUEST_ANNOTATION, *(f"{group}/trigger-backup" for group in GROUPS))
 #: The field managers of tools that can deploy with neither a server-side apply nor the last applied document.
-_UPDATING_TOOLS = frozenset({"helm", "helm-controller", "argocd-controller", "kubectl-replace"})
+#: With `Replace=true`, Argo CD names none, so the API server takes its program's name, which was "argocd" in
+#: some releases. Flux's kustomize-controller always applies on the server.
+_UPDATING_TOOLS = frozenset(
+    {
+        "argocd",
+        "argocd-application-controller",
+        "argocd-controller",
+        "helm",
+        "helm-controller",
+        "kubectl-replace",
+    }
+)
 
 
 class Request(NamedTuple):
