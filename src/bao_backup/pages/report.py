@@ -9,7 +9,7 @@ from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.formatting import format_time
-from bao_backup.core.health.objectives import evaluate_report
+from bao_backup.core.health.verdict import Listings, evaluate_report
 from bao_backup.core.report.formatting import (
     COVERAGE_NOTE,
     backup_row,
@@ -48,11 +48,14 @@ def format_page(
     document: OpenBaoCluster | None,
     others: Mapping[str, Report | str] | None = None,
     target: str = PRIMARY,
+    listings: Listings | None = None,
 ) -> str:
     """Render the report as HTML, with the objectives of `document`.
 
     `report` covers `target`. `others` maps each other target to its report, or to why there is none.
+    `listings` are for the verdict on the copies.
     """
+    spec = document.spec.backup if document else None
     checks = report.checks
     backups = [backup for backup in (*report.backups, *report.deleted) if not backup.unknown]
     lanes = {"Taken": _timeline_marks(report, ((backup.taken, backup.good) for backup in backups))}
@@ -67,7 +70,8 @@ def format_page(
         report=report,
         target=target,
         is_primary=target == PRIMARY,
-        verdict=evaluate_report(report, document),
+        verdict=evaluate_report(report, spec, listings),
+        spec=spec,
         lanes=lanes,
         gap=gap,
         summary=summary_rows(report),

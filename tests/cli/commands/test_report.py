@@ -1,6 +1,7 @@
 """`report`: one report as a table, as JSON, and as an HTML page that an auditor can keep."""
 
 import json
+import shutil
 from datetime import UTC, datetime, timedelta
 from html.parser import HTMLParser
 
@@ -222,3 +223,51 @@ def test_the_checks_of_a_backup_meet_the_objectives_unless_it_later_proved_damag
     texts = Page(command("report", "--since", since, "--output", "html").out).texts
     assert texts.count("Met") == met
     assert all(key in "".join(texts) for key in keys)
+
+
+def test_the_objective_of_a_schedule_is_shown_as_that_schedule(command: Command, since: str) -> None:
+    assert "0 2 * * *" in Page(command("report", "--since", since, "--output", "html").out).texts
+
+
+@pytest.mark.parametrize(
+    ("fate", "scheduled", "state"),
+    [
+        ("intact", False, "healthy"),
+        ("all damaged", False, "warning"),
+        ("all lost", True, "warning"),
+        ("one damaged", False, "warning"),
+        ("behind", False, "warning"),
+        ("unreadable", False, "warning"),
+        ("empty", False, "unknown"),
+        ("empty", True, "healthy"),
+    ],
+)
+def test_the_verdict_is_green_only_if_a_secondary_target_has_the_copies_that_are_due(
+    command: Command, world: World, fate: str, scheduled: bool, state: str
+) -> None:
+    """The backups are two and three days old. An empty target may have been added a moment ago."""
+    offsite = World(world.folder / "offsite")
+    offsite.target.mkdir(parents=True)
+    secondary = {"name": "offsite", "target": {"provider": "file", "path": str(offsite.target)}}
+    if scheduled:  # its first slot after the backups is still to come
+        secondary["schedule"] = f"0 3 1 {(datetime.now(UTC).month + 5) % 12 + 1} *"
+    world.configure(world.document(objectives={"maxAge": "5d"}, secondaryTargets=[secondary]))
+    today = (datetime.now(UTC) - FIRST).days
+    keys = [world.add(today - 3), world.add(today - 2)]
+    if fate != "empty":
+        assert command("copy").code == 0
+    for key in keys if fate.startswith("all") else keys[:1]:
+        if fate.endswith("damaged"):
+            flip(offsite.target / key, -20)
+            assert command("verify", key, "--target-name", "offsite").code == 6
+        elif fate == "all lost":
+            (offsite.target / key).unlink()
+        elif fate == "behind":
+            for file in offsite.target.glob(f"{key}*"):
+                file.unlink()
+        elif fate == "unreadable":
+            shutil.rmtree(offsite.target)
+    verdict = (
+        command("report", "--output", "html").out.partition('class="verdict ')[2].partition("</section>")[0]
+    )
+    assert (verdict.partition('"')[0], "offsite" in verdict) == (state, state != "healthy")

@@ -14,6 +14,7 @@ from bao_backup.core.catalog.selection import parse_moment
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.health.targets import ObservedTarget
 from bao_backup.core.report.formatting import (
     BACKUP_COLUMNS,
     COVERAGE_NOTE,
@@ -23,6 +24,7 @@ from bao_backup.core.report.formatting import (
     summary_rows,
 )
 from bao_backup.core.report.report import Report
+from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.report.report import ReportFlow
 from bao_backup.terminal.output import (
     print_error,
@@ -72,15 +74,14 @@ def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
     if period_start >= now:
         raise ConfigurationError(f"read --since {since!r}", "expected a time in the past")
 
-    def build_report(selection: ClusterSelection) -> Report:
-        selected = select_backups(selection, tiers=True)
+    def build_report(selected: SelectedBackups) -> Report:
         is_secondary = selected.target_name != PRIMARY
         flow = ReportFlow(selected.store, selected.trusted, period_start, now, secondary=is_secondary)
         return flow.build(selected.prefix, selected.backups(LogReporter()))
 
     if output == "html":
         return _print_html(source, build_report)
-    report = build_report(source)
+    report = build_report(select_backups(source, tiers=True))
     if output == "json":
         print_json(report)
     else:
@@ -88,31 +89,38 @@ def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
     return 0
 
 
-def _print_html(source: ClusterSelection, build_report: Callable[[ClusterSelection], Report]) -> int:
+def _print_html(source: ClusterSelection, build_report: Callable[[SelectedBackups], Report]) -> int:
     """Print one HTML page for all targets, and return the exit code.
 
     The page starts with the first target that responds, and names those that do not.
     """
+    from bao_backup.flows.catalog.observe import observe_target
     from bao_backup.pages.report import format_page
 
     names = secondary_target_names(source)
     reports: dict[str, Report | str] = {}
+    listings: dict[str, ObservedTarget | None] = {}
     exit_code = 0
     for name in (PRIMARY, *names):
         try:
-            reports[name] = build_report(replace(source, target_name=name) if names else source)
+            selected = select_backups(replace(source, target_name=name) if names else source, tiers=True)
+            backups = selected.backups(LogReporter())
+            reports[name] = build_report(replace(selected, listed=backups))
+            if names:
+                listings[name] = observe_target(selected.store, backups, selected.trusted, datetime.now(UTC))
         except BaoBackupError as error:
             if not names or isinstance(error, InterruptedRunError):
                 raise
             error_code = print_error(error, verbose=False)
             reports[name] = error.message
+            listings[name] = None
             exit_code = exit_code or error_code
     for name, report in reports.items():
         if isinstance(report, Report):
             others = {other: result for other, result in reports.items() if other != name}
             config = source.config if source.target is None else None
             with open_document(config, source.cluster) if config else nullcontext() as document:
-                write_data(format_page(report, document, others, name))
+                write_data(format_page(report, document, others, name, listings))
             break
     return exit_code
 

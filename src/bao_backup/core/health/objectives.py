@@ -1,25 +1,19 @@
 """Evaluates `spec.backup.objectives`, for the managers, `health`, `report` and the status page.
 
-Work without an objective gets a deadline from its schedule. `evaluate_report` compares the objectives with
-the evidence in the store. No other module evaluates an objective.
+Work without an objective gets a deadline from its schedule. No other module evaluates an objective.
 """
 
-from collections.abc import Iterator
 from contextlib import suppress
 from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import NamedTuple
 
-from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec, Objectives
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import TARGET_LISTED, BackupStatus, MaintenanceStatus
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.formatting import format_count, humanize_duration
-from bao_backup.core.health.finding import Severity
 from bao_backup.core.reconcile.backup.maintenance_kinds import MaintenanceSpec
-from bao_backup.core.report.report import Report
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.duration import parse_duration
 
@@ -98,6 +92,21 @@ def evaluate_objectives(
         deadline = backup_deadline(schedule, status, first_seen)
         objectives[Subject.BACKUP] = Objective(status.last_backup_time, deadline, by_schedule=True)
     return objectives
+
+
+def evaluate_without_manager(
+    spec: BackupSpec, status: BackupStatus, first_seen: datetime
+) -> dict[Subject, Objective]:
+    """Like `evaluate_objectives`, for what a store shows.
+
+    Only the manager knows each slot's jitter, so the backup's deadline allows for the longest.
+    """
+    schedule = Schedule.parse(spec.schedule, spec.time_zone)
+    objectives = evaluate_objectives(spec, schedule, status, first_seen)
+    backup = objectives[Subject.BACKUP]
+    jitter = timedelta(seconds=spec.jitter_seconds if backup.by_schedule else 0)
+    deadline = Deadline(backup.deadline.start, backup.deadline.end + jitter)
+    return objectives | {Subject.BACKUP: backup._replace(deadline=deadline)}
 
 
 def last_verification(status: BackupStatus) -> datetime | None:
@@ -184,121 +193,3 @@ def _last_backup_duration(status: BackupStatus) -> timedelta:
         return max(parse_duration(status.last_backup_duration or "0"), timedelta())
     except ConfigurationError:  # another program may have written it
         return timedelta()
-
-
-class ObjectiveRow(NamedTuple):
-    """A row of the report's objectives table: the allowed and the actual age of the last success."""
-
-    subject: str
-    #: None: there is no objective.
-    limit: timedelta | None
-    #: None: the report has no success.
-    age: timedelta | None
-    #: HEALTHY if it is met, a severity if it is missed, otherwise UNKNOWN.
-    state: str
-    by_schedule: bool = False
-
-
-class Verdict(NamedTuple):
-    """The overall result of a report."""
-
-    state: str
-    headline: str
-    #: Sentences about what else a reader must know.
-    remarks: tuple[str, ...]
-    #: One row each for the backup, the verification and the drill.
-    objectives: tuple[ObjectiveRow, ...]
-
-
-def evaluate_report(report: Report, document: OpenBaoCluster | None) -> Verdict:
-    """Return a report's verdict. Without a document there are no objectives, so it is never healthy."""
-    objectives = tuple(_objective_rows(report, document))
-    states = [row.state for row in objectives if row.limit]
-    missed = [state for state in states if state not in {HEALTHY, UNKNOWN}]
-    problems = tuple(_problem_remarks(report))
-    if report.recovery_point is None:
-        state = Severity.CRITICAL.value
-        headline = "There is no good backup"
-    elif missed:
-        state = missed[0]
-        headline = f"{len(missed)} of {format_count(len(states), 'objective')} missed"
-    elif not states:
-        state = UNKNOWN
-        headline = "There is a good backup, but no objective is set"
-    elif UNKNOWN in states:
-        state = UNKNOWN
-        headline = "The report period is too short to assess every objective"
-    else:
-        state = HEALTHY
-        headline = "All objectives are currently met"
-    if problems and state in {HEALTHY, UNKNOWN}:
-        state = Severity.WARNING.value
-        headline = f"{headline}, but there are problems"
-    remarks = [*problems, *_gap_remarks(report, objectives[0])]
-    if not report.trusted_keys:
-        remarks.append("No signature was checked.")
-    return Verdict(state, headline, tuple(remarks), objectives)
-
-
-def _objective_rows(report: Report, document: OpenBaoCluster | None) -> Iterator[ObjectiveRow]:
-    """Yield the rows for backup, verification and drill, evaluated at the end of the report period."""
-    point = report.recovery_point
-    now = report.until
-    last_success = {
-        Subject.BACKUP: now - timedelta(seconds=point.since_last_seconds) if point else None,
-        Subject.VERIFICATION: _last_passed_time(report, AttestationKind.VERIFIED),
-        Subject.DRILL: _last_passed_time(report, AttestationKind.DRILLED),
-    }
-    status = BackupStatus(
-        last_backup_time=last_success[Subject.BACKUP],
-        last_verified_time=last_success[Subject.VERIFICATION],
-        last_drill_time=last_success[Subject.DRILL],
-    )
-    spec = document.spec.backup if document else None
-    first_seen = point.covered_since if point else report.since
-    objectives = evaluate_objectives(spec, effective_schedule(document, status), status, first_seen)
-    for subject, time in last_success.items():
-        age = now - time if time else None
-        if (objective := objectives.get(subject)) is None:
-            yield ObjectiveRow(subject, None, age, UNKNOWN)
-            continue
-        if subject is Subject.BACKUP and (time is None or objective.is_missed(now)):
-            state = Severity.CRITICAL.value
-        elif objective.is_missed(now):
-            state = Severity.WARNING.value
-        else:  # without a success: it is not due yet, or was before the report's beginning
-            state = HEALTHY if time else UNKNOWN
-        yield ObjectiveRow(subject, objective.deadline.max_age, age, state, objective.by_schedule)
-
-
-def _last_passed_time(report: Report, kind: AttestationKind) -> datetime | None:
-    # A lost backup has no failed check, but `discard` has found it unusable.
-    discarded = {release.backup for release in report.releases if release.kind is AttestationKind.DISCARDED}
-    deleted = (backup for backup in report.deleted if backup.good or backup.key not in discarded)
-    checks = (check for backup in (*report.backups, *deleted) for check in backup.valid_checks)
-    return max((check.time for check in checks if check.kind is kind), default=None)
-
-
-def _gap_remarks(report: Report, objective: ObjectiveRow) -> Iterator[str]:
-    """Yield remarks on a past gap between backups that exceeded the objective, and on missing records.
-
-    The remarks are informational: they do not change the state of the report's verdict.
-    """
-    point = report.recovery_point
-    if point and objective.limit and point.end < report.until and point.end - point.start > objective.limit:
-        gap = humanize_duration(point.end - point.start)
-        opening = "No good backup was taken" if point.measured else "No good backup is known"
-        yield f"{opening} for {gap}, which exceeds the objective."
-    if point and point.unknown:
-        yield "There are no records for part of the period."
-
-
-def _problem_remarks(report: Report) -> Iterator[str]:
-    """Yield remarks on bad backups, failed checks and rejected attestations."""
-    if bad := sum(not backup.good for backup in report.backups):
-        yield f"{format_count(bad, 'backup')} {'is' if bad == 1 else 'are'} not good."
-    # Failed checks of deleted backups only appear in the tables, because they can no longer be fixed.
-    if failed := sum(not check.passed for backup in report.backups for check in backup.findings):
-        yield f"{format_count(failed, 'check')} failed."
-    if rejected := len(report.rejected):
-        yield f"{format_count(rejected, 'attestation')} {'was' if rejected == 1 else 'were'} rejected."

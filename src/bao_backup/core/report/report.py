@@ -104,6 +104,8 @@ class RecoveryPoint(Value, frozen=True, kw_only=True, omit_defaults=False):
     since_last_seconds: float
     #: The start of the measurement: that of the report period, or the oldest good backup if that is later.
     covered_since: Moment
+    #: The good backup that the first gap starts with. It is the last one before the period, if there is one.
+    first_backup: Moment
     #: The part of the report period before `covered_since`. Nothing is known about it.
     uncovered_seconds: float
     unknown: tuple[UnknownPeriod, ...] = ()
@@ -111,7 +113,11 @@ class RecoveryPoint(Value, frozen=True, kw_only=True, omit_defaults=False):
     @property
     def measured(self) -> bool:
         """Whether the longest gap is on record, and not only an upper limit."""
-        return not any(period.start <= self.start < period.end for period in self.unknown)
+        return self.is_recorded(self.start)
+
+    def is_recorded(self, gap_start: datetime) -> bool:
+        """Whether it is known that no other backup was taken in the gap that starts at this time."""
+        return not any(period.start <= gap_start < period.end for period in self.unknown)
 
 
 class RecoveryTime(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -204,9 +210,7 @@ def measure_recovery_point(
     between may have been deleted without a record, so that gap counts as unknown. Returns None if no good
     backup is still stored.
     """
-    good = [backup for backup in backups if backup.good and backup.taken <= now]
-    good = [backup for backup in good if _parse_class_and_slot(backup.key)[0] not in EXPLICIT_ONLY_KINDS]
-    good.sort(key=lambda backup: backup.taken)
+    good = _recovery_points(backups, now)
     stored_times = [backup.taken for backup in good if backup.deleted is None]
     previous_keys = {backup.key: backup.previous for backup in backups}
 
@@ -226,6 +230,23 @@ def measure_recovery_point(
     if point is None or not stored_times:
         return None
     return replace(point, since_last_seconds=(now - stored_times[-1]).total_seconds())
+
+
+def recorded_gaps(report: Report) -> list[tuple[datetime, datetime]]:
+    """Return the times of each two consecutive good backups, except in the periods without a record."""
+    point = report.recovery_point
+    if point is None:
+        return []
+    good = _recovery_points((*report.backups, *report.deleted), report.until)
+    later = (backup.taken for backup in good if backup.taken > point.first_backup)
+    return [gap for gap in pairwise((point.first_backup, *later)) if point.is_recorded(gap[0])]
+
+
+def _recovery_points(backups: Iterable[ReportedBackup], now: datetime) -> list[ReportedBackup]:
+    """Return the good backups that count for the RPO, oldest first."""
+    good = [backup for backup in backups if backup.good and backup.taken <= now]
+    good = [backup for backup in good if _parse_class_and_slot(backup.key)[0] not in EXPLICIT_ONLY_KINDS]
+    return sorted(good, key=lambda backup: backup.taken)
 
 
 def _parse_class_and_slot(key: str) -> tuple[str, float]:
@@ -257,6 +278,7 @@ def recovery_point_from_times(
         end=end,
         since_last_seconds=(now - times[-1]).total_seconds(),
         covered_since=max(since, times[0]),
+        first_backup=times[first_index],
         uncovered_seconds=max((times[0] - since).total_seconds(), 0.0),
         unknown=tuple(_unknown_periods(gaps, unrecorded)),
     )
