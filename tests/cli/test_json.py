@@ -49,7 +49,7 @@ def test_pin_and_unpin_json_have_the_same_pinned_until_field_as_list(command, wo
     key = world.add(0)
     pinned = command("pin", "latest", "--until", "2099-01-01", *JSON).json
     assert pinned == {"key": key, "pinnedUntil": command("list", *JSON).json["backups"][0]["pinnedUntil"]}
-    assert command("unpin", "latest", *JSON).json == {"key": key, "pinnedUntil": None}
+    assert command("unpin", "latest", *JSON).json == {"key": key, "pinnedUntil": None, "remainingTargets": []}
 
 
 def test_accept_json_names_the_backups_that_are_still_marked_as_shrunk(command, world):

@@ -1,6 +1,7 @@
 """A failed `unpin` never leaves a pinned backup to a lifecycle rule."""
 
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from tests.adapters.storage.targets import target_with
@@ -14,8 +15,10 @@ from bao_backup.core.errors.storage import StorageDeniedError, StorageError, Sto
 from bao_backup.core.storage.facts import EXPIRY_TAG
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import CredentialFiles
-from bao_backup.executor.pin import unpin
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.unpin import UnpinRequest, unpin
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.run_context import RunContext
 
 EXPIRED, IN_FORCE = NOW - timedelta(hours=1), NOW + timedelta(days=30)
 DENIED = StorageDeniedError("delete", "denied")
@@ -36,7 +39,10 @@ def run_unpin(held, provider, *faults):
     target = target_with(provider, bucket="bucket", tags={EXPIRY_TAG: "true"})
     opened = OpenTarget(FaultyStore(held.store, faults), target, CredentialFiles())
     selected = SelectedBackups(opened, "default", "prod", listed=held.backups())
-    return list(filter(None, unpin(selected, held.backup(1), by="alice", reason="", now=NOW)))
+    clock, reporter = SimpleNamespace(now=lambda: NOW), SimpleNamespace(report=(warnings := []).append)
+    request = UnpinRequest(selected, held.backup(1), held.key(1), by="alice", reason="")
+    unpin(request, RunContext(clock, Cancellation(clock), reporter))
+    return warnings
 
 
 @WITH_TAGS

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
-from itertools import batched
+from itertools import batched, chain, groupby
 from typing import NamedTuple
 
 from bao_backup import __version__
@@ -36,12 +36,15 @@ from bao_backup.core.errors.storage import (
     ObjectChangedError,
     ObjectLockedError,
     ObjectNotFoundError,
+    StorageError,
 )
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.retention.holds import marked_backups
 from bao_backup.core.retention.policy import EVIDENCE_DAYS, RetentionPolicy
 from bao_backup.core.snapshot.reader import GZIP_MAGIC
+from bao_backup.core.storage.deleted_versions import describe_deleted_versions
+from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
 from bao_backup.executor.own_cluster import find_own_cluster_id
 from bao_backup.executor.targets.selected import SelectedBackups
@@ -127,6 +130,16 @@ class DiscardOutcome(NamedTuple):
     errors: list[BaoBackupError]
 
 
+def names_only_never_pruned(backups: Sequence[StoredBackup], names: Sequence[str]) -> bool:
+    """Whether each name stands for an intact safety backup or break-glass copy.
+
+    Retention never deletes their copies either, so these are meant, too. A broken file's copies are not.
+    """
+    matches = [find_backups(backups, name) for name in names]
+    forms = (form for backup in chain(*matches) for form in find_forms(backups, backup.key))
+    return all(matches) and all(form.proven and form.kind in _NEVER_PRUNED_CLASSES for form in forms)
+
+
 def discard_backups(
     request: DiscardRequest, context: RunContext, confirm: Callable[[Sequence[Deletion]], None]
 ) -> DiscardOutcome:
@@ -166,7 +179,7 @@ def plan_discard(request: DiscardRequest, context: RunContext) -> tuple[list[Del
         requested = (
             [backup for backup in backups if backup.key in named_keys]
             if request.names
-            else select_by_filter(target.store, backups, request.filter, target.trusted, context, own_id)
+            else _select_by_filter(request, target, backups, own_id, context)
         )
         marked = [*primary_marks, *marked_backups(backups, context.clock.now())]
         policy = target.retention or RetentionPolicy()
@@ -189,6 +202,41 @@ def plan_discard(request: DiscardRequest, context: RunContext) -> tuple[list[Del
         for why, count in Counter(error.why for error in errors).items():
             context.reporter.report(f"warning: keeping {format_count(count, 'backup')}: {why}")
     return deletions, errors
+
+
+def _select_by_filter(
+    request: DiscardRequest,
+    target: SelectedBackups,
+    backups: Sequence[StoredBackup],
+    own_id: str,
+    context: RunContext,
+) -> list[StoredBackup]:
+    """Return the backups that the filter means in one target.
+
+    A clean-up does not mean those that are pinned in the first target. A period does, since it may cover a
+    leaked secret, so a pin then fails the command.
+    """
+    matching = select_by_filter(target.store, backups, request.filter, target.trusted, context, own_id)
+    if request.filter.has_period or target is not request.targets[0]:
+        return matching
+    return [backup for backup in matching if not backup.is_pinned(context.clock.now())]
+
+
+def find_deleted_versions(deletions: Sequence[Deletion]) -> Iterator[str]:
+    """Yield a note for each bucket that keeps what these deletions remove, or may keep it."""
+    for _, group in groupby(deletions, key=lambda deletion: deletion.target.target_name):
+        in_target = list(group)
+        opened = in_target[0].target.target
+        if not opened.target.provider.facts.remote:
+            continue
+        try:
+            facts = opened.store.describe()
+        except StorageError:
+            facts = StoreFacts()  # unknown, which the note says
+        # S3 calls the version "null" if versioning was off when the object was written.
+        versions = {deletion.snapshot.version for deletion in in_target if deletion.snapshot} - {None, "null"}
+        if note := describe_deleted_versions(opened.store.location, facts, has_versions=bool(versions)):
+            yield note
 
 
 def _ask_cluster_id(request: DiscardRequest, context: RunContext) -> str:
@@ -269,7 +317,7 @@ def _hint_for_pinned(
         return "it is not recorded as damaged; to delete a good backup, unpin it, and add --good"
     if good := next((form for form in find_forms(target.backups(), backup.key) if form.proven), None):
         pin_twin = f"its good twin is not pinned; run bao-backup pin {shell.operands(good.id)} first"
-        return suggest_unpin(backup) if good.is_pinned(now) else pin_twin
+        return suggest_unpin(backup, target.target_name) if good.is_pinned(now) else pin_twin
     return _hint_for_other_targets(target, backup)
 
 
@@ -294,7 +342,7 @@ def _hint_for_other_targets(target: SelectedBackups, backup: StoredBackup) -> st
                     f"the target {other.name} has a copy that may be intact; to keep that copy, "
                     f"pin it with --target-name {shell.quote(other.name)} before you unpin this file"
                 )
-    return suggest_unpin(backup)
+    return suggest_unpin(backup, target.target_name)
 
 
 def _find_last_good(

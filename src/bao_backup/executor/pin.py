@@ -1,21 +1,19 @@
-"""Pins and unpins a backup. If it is damaged, its good copies get the same pin."""
+"""Pins a backup. If it is damaged, its good copies get the same pin."""
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
 
-from bao_backup.core.attestations.statement import MAX_ATTESTATION_BYTES, AttestationKind
+from bao_backup.core.attestations.statement import MAX_ATTESTATION_BYTES
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import find_forms
 from bao_backup.core.catalog.names import pin_key
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
-from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import PinNotExemptError, StorageError
 from bao_backup.executor.targets.selected import SelectedBackups
-from bao_backup.flows.retention.pins import exempt_pinned, pin_backup, remove_exemption, renew_pin
-from bao_backup.flows.retention.release import release_hold
+from bao_backup.flows.retention.exemptions import exempt_pinned
+from bao_backup.flows.retention.pins import pin_backup, renew_pin
 from bao_backup.flows.storage.read import read_small
 from bao_backup.ports import Store
 
@@ -113,36 +111,3 @@ def _find_good_copies(selected: SelectedBackups, key: str) -> list[_Copy]:
             for backup in find_forms(selected.backups(), key)
         ]
     return [copy for copy in copies if copy.backup.proven]
-
-
-def unpin(
-    selected: SelectedBackups, backup: StoredBackup, *, by: str, reason: str, now: datetime
-) -> Iterator[str]:
-    """Remove the backup's pins, and yield the warnings, which may be empty.
-
-    A broken twin is unpinned, too, or it would keep the copies in other targets pinned. Raises
-    ConfigurationError if there is no pin, and StorageError.
-    """
-    forms = find_forms(selected.backups(), backup.key)
-    meant = [form for form in forms if form.key == backup.key or not form.proven]
-    pinned = [form for form in meant if form.pinned_until is not None]
-    if not pinned:
-        hint = "bao-backup list shows which backups are pinned"
-        raise ConfigurationError(f"unpin {backup.key}", "the backup is not pinned", hint=hint)
-    store, target = selected.store, selected.target.target
-
-    def delete_pins(form: StoredBackup) -> str:
-        kind = AttestationKind.UNPINNED
-        return release_hold(
-            store, form, kind, by=by, reason=reason, now=now, signing_key=selected.signing_key
-        )
-
-    for form in pinned:
-        if form.is_pinned(now):
-            # If the deletion fails, the backup is still pinned, and must stay exempt from lifecycle rules.
-            yield delete_pins(form)
-            yield remove_exemption(store, target, form, except_pins=True)
-        else:
-            # An expired pin protects nothing, even if it remains.
-            yield remove_exemption(store, target, form)
-            yield delete_pins(form)

@@ -253,12 +253,11 @@ def test_two_concurrent_discards_cannot_delete_the_last_good_backup(world):
     assert world.files() == both(first)
 
 
-def test_discard_by_filter_deletes_more_than_one_batch_and_skips_a_pinned_backup(command, world):
-    """Skipping the pinned backup is not a failure."""
+def test_discard_by_filter_deletes_more_than_one_batch_and_fails_for_a_pinned_backup(command, world):
     pinned, *_, newest = (world.add(day - 100) for day in range(BATCH_SIZE + 3))
     (world.target / pin_key(pinned, LATER)).write_text("{}")
     until = f"{FIRST + (BATCH_SIZE - 99) * DAY:%Y-%m-%d}"
-    assert command("discard", "--good", "--until", until, "--yes").code == 0
+    assert command("discard", "--good", "--until", until, "--yes").code == 1
     assert world.files() == both(pinned, newest) | {pin_key(pinned, LATER)}
 
 
@@ -286,7 +285,7 @@ def test_discard_deletes_from_all_targets_unless_one_is_named_or_the_backup_is_p
     answer = command("discard", copied[0], "--good", "--yes", "--target-name", "primary")
     assert (answer.code, holders(world, copied[0])) == (0, [False, True])
     assert command("discard", *copied[:3], "--good", "--yes").code == 1
-    assert command("discard", "--good", "--until", f"{FIRST + 2 * DAY:%Y-%m-%d}", "--yes").code == 0
+    assert command("discard", "--good", "--until", f"{FIRST + 2 * DAY:%Y-%m-%d}", "--yes").code == 1
     assert holders(world, copied[2]) == [True, True]
     assert command("copy").code == 0
     assert [holders(world, key) for key in copied] == [[False, False]] * 2 + [[True, True]] * 2

@@ -160,7 +160,7 @@ def only_for(settings, store):
 def test_a_pin_in_a_secondary_target_outlasts_an_earlier_unpin(site, how):
     site.run("pin", site.id)
     site.next_day()
-    site.run("unpin", site.id)
+    site.run("unpin", site.id, "--target-name", "primary")
     if how == "after the original was pruned":
         site.run("prune", "--target-name", "primary")
     site.run("pin", site.id, *OFFSITE * (how == "by name"), by_url=site.offsite if how == "by URL" else None)

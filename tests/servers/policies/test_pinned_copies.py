@@ -199,22 +199,26 @@ def test_a_further_pin_of_an_exempt_backup_is_exempt_without_any_request_for_tag
     assert tagged.tags(key) == [*PINNED, "pinned"]
 
 
-def test_only_an_unpin_in_the_copys_own_target_resets_its_tag(tagged):
+def test_unpin_resets_the_copys_tag_unless_a_later_copy_passes_it_on(tagged):
     """An `unpin` that a copy passes on leaves the tag, and `discard --good` then deletes the copy."""
     tagged.as_secondary(retention={"maxAge": "90d"})
-    passed_on, reset, _ = (tagged.back_up() for _ in range(3))
-    for key in (passed_on, reset):
+    passed_on, reset, at_once = (tagged.back_up() for _ in range(3))
+    for key in (passed_on, reset, at_once):
         tagged.run("pin", key)
     tagged.run("copy")
     tagged.run("unpin", reset, *FAR)
     tagged.run("copy")
     assert tagged.tags(reset) == EXPIRING
+    assert "warning" not in tagged.run("unpin", at_once).err
+    assert tagged.tags(at_once) == EXPIRING
     for key in (passed_on, reset):
-        tagged.run("unpin", key)
+        tagged.run("unpin", key, "--target-name", "primary")
     tagged.run("copy")
     assert (tagged.tags(passed_on), tagged.tags(reset)) == (["pinned"] * 2, EXPIRING)
-    tagged.run("discard", passed_on, "--good", "--yes")
+    assert "old versions" not in tagged.run("discard", passed_on, "--good", "--yes").err
     assert tagged.tags(passed_on) == []
+    tagged.mc("version", "enable", f"store/{tagged.place.bucket}")
+    assert "is versioned" in tagged.run("discard", reset, "--good", "--yes", "--quiet").err
 
 
 @pytest.mark.parametrize("chosen", [(), FAR], ids=["primary", "secondary"])

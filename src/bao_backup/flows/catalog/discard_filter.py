@@ -31,6 +31,11 @@ class DiscardFilter(Value, frozen=True, kw_only=True):
     #: It belongs to the document's cluster, and no trusted key signed it.
     untrusted: bool = False
 
+    @property
+    def has_period(self) -> bool:
+        """Whether the filter limits the time."""
+        return bool(self.selection.since or self.selection.until)
+
 
 def select_by_filter(
     store: Readable,
@@ -40,11 +45,12 @@ def select_by_filter(
     context: RunContext,
     own_id: str = "",
 ) -> list[StoredBackup]:
-    """Return the backups that match, except pinned ones.
+    """Return the backups that match, and name the pinned ones.
 
-    Safety backups and break-glass copies match only if the filter names their class. `own_id` is the ID of
-    the document's cluster, by default that of the newest backup. Raises a transient StorageError, and
-    ConfigurationError if untrusted backups are wanted and the newest one is among them.
+    Safety backups and break-glass copies match only if the filter names their class. A warning names those
+    that a period leaves out. `own_id` is the ID of the document's cluster, by default that of the newest
+    backup. Raises a transient StorageError, and ConfigurationError if untrusted backups are wanted and the
+    newest one is among them.
     """
     if wanted.untrusted:
         _require_newest_trusted(store, backups, trusted, context.clock.now())
@@ -77,15 +83,28 @@ def select_by_filter(
             context.reporter.report(f"warning: skipped {key}: {error.why}")
             return False
 
-    skipped_classes = EXPLICIT_ONLY_KINDS - {wanted.selection.kind}
     candidates = wanted.selection.apply(with_real_times(store, backups, wanted.selection))
-    keys = [backup.key for backup in candidates if backup.kind not in skipped_classes]
-    results = map_concurrently(matches, keys)
+    results = map_concurrently(matches, [backup.key for backup in candidates])
     matching = [backup for backup in candidates if results.get(backup.key)]
-    unpinned = [backup for backup in matching if not backup.is_pinned(context.clock.now())]
-    if pinned_count := len(matching) - len(unpinned):
-        context.reporter.report(f"keeping {format_count(pinned_count, 'pinned backup')} in {store.location}")
-    return unpinned
+    return _leave_out_explicit_only(store, matching, wanted, context)
+
+
+def _leave_out_explicit_only(
+    store: Readable, matching: Sequence[StoredBackup], wanted: DiscardFilter, context: RunContext
+) -> list[StoredBackup]:
+    """Drop the classes that the filter would have to name, and report which backups stay."""
+    skipped_classes = EXPLICIT_ONLY_KINDS - {wanted.selection.kind}
+    left_out = [backup.id for backup in matching if backup.kind in skipped_classes]
+    if left_out and wanted.has_period:
+        context.reporter.report(
+            f"warning: keeping the period's safety backups and break-glass copies in {store.location}: "
+            f"{' '.join(left_out)}; to delete them, too, discard them by their IDs"
+        )
+    selected = [backup for backup in matching if backup.kind not in skipped_classes]
+    if pinned := [backup.id for backup in selected if backup.is_pinned(context.clock.now())]:
+        count = format_count(len(pinned), "pinned backup")
+        context.reporter.report(f"keeping {count} in {store.location}: {' '.join(pinned)}")
+    return selected
 
 
 def _require_newest_trusted(

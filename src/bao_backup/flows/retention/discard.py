@@ -16,6 +16,7 @@ from bao_backup.core.attestations.statement import AttestationKind, SigningKey, 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import attestation_key, display_id, parse_attestation_keys, receipt_key
 from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
     ObjectChangedError,
@@ -34,9 +35,10 @@ from bao_backup.flows.storage.read import head_if_exists
 from bao_backup.ports import Store
 
 
-def suggest_unpin(backup: StoredBackup) -> str:
+def suggest_unpin(backup: StoredBackup, target_name: str = PRIMARY) -> str:
     """Return the hint to unpin this file. Its ID would select a good twin instead."""
-    return f"run bao-backup unpin {shell.operands(backup.key.rpartition('/')[2])} first"
+    in_target = "" if target_name == PRIMARY else f" --target-name {shell.quote(target_name)}"
+    return f"run bao-backup unpin{in_target} {shell.operands(backup.key.rpartition('/')[2])} first"
 
 
 def check_not_held(

@@ -1,11 +1,11 @@
 """Releases holds for `accept` and `unpin`, and propagates releases to other targets.
 
 A release writes an attestation with the user and the reason, and deletes the marks or pins.
-`accept_everywhere` does so in every target that marked the same event, and `copy` uses the `propagate_*`
-functions.
+`accept_everywhere` does so in every target that marked the same event, and `copy` and `unpin` use the
+`propagate_*` functions.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import NamedTuple
@@ -21,6 +21,7 @@ from bao_backup.core.attestations.statement import (
     SigningKey,
 )
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import find_forms
 from bao_backup.core.catalog.names import (
     AttestationName,
     attestation_key,
@@ -137,27 +138,26 @@ def propagate_releases(
     copies: Sequence[StoredBackup],
     trusted: Sequence[PublicKey],
     context: RunContext,
+    kinds: Collection[str] = MARKS_BY_RELEASE,
 ) -> Iterator[str]:
     """Delete the marks in `destination` that a user released in `source`. Yields a warning per failure.
 
     The source may have deleted the backup since. A pin that only the destination has stays. With `trusted`
-    keys, one of them must have signed the release. Raises StorageError if the LIST fails.
+    keys, one of them must have signed the release. Only releases of these `kinds` are repeated. Raises
+    StorageError if the LIST fails.
     """
-    held_copies = {
-        plain_key(copy.key): copy.key for copy in copies if copy.marked or copy.pinned_until is not None
-    }
+    held_copies = [copy for copy in copies if copy.marked or copy.pinned_until is not None]
     if not held_copies:
         return
-    listed = source.list(min(held_copies).rpartition("/")[0])
-    for name in parse_attestation_keys([stored.key for stored in listed], MARKS_BY_RELEASE):
-        if plain_key(name.backup) not in held_copies:
-            continue
-        context.cancellation.raise_if_cancelled()
-        try:
-            if _propagate_release(source, destination, name, held_copies[plain_key(name.backup)], trusted):
-                context.reporter.report(f"{name.backup} is {name.kind} in {destination.location}, too")
-        except (StorageError, VerificationError) as error:
-            yield _propagation_warning(name.backup, AttestationKind(name.kind), destination, error.why)
+    listed = source.list(held_copies[0].key.rpartition("/")[0])
+    for name in parse_attestation_keys([stored.key for stored in listed], kinds):
+        for copy in find_forms(held_copies, name.backup):
+            context.cancellation.raise_if_cancelled()
+            try:
+                if _propagate_release(source, destination, name, copy.key, trusted):
+                    context.reporter.report(f"{name.backup} is {name.kind} in {destination.location}, too")
+            except (StorageError, VerificationError) as error:
+                yield _propagation_warning(name.backup, AttestationKind(name.kind), destination, error.why)
 
 
 def propagate_acceptances(

@@ -25,7 +25,15 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_count
-from bao_backup.executor.discard import NOT_NEEDED, Deletion, DiscardRequest, discard_backups, plan_discard
+from bao_backup.executor.discard import (
+    NOT_NEEDED,
+    Deletion,
+    DiscardRequest,
+    discard_backups,
+    find_deleted_versions,
+    names_only_never_pruned,
+    plan_discard,
+)
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.discard_filter import DiscardFilter
 from bao_backup.flows.run_context import RunContext
@@ -43,9 +51,9 @@ Examples:
     5c7ad90e --unseal-keys keys.txt --yes
 If a secondary target has a good copy, repair it with bao-backup copy instead.
 In place of BACKUP, --good takes filters, and a backup must match them all.
-They skip pinned backups, and safety backups and break-glass copies unless
---class names them. A refused backup makes the command fail, after it has
-deleted the others.
+They skip safety backups and break-glass copies unless --class names them, and
+pinned backups unless you give --since or --until. A refused backup or copy
+makes the command fail, after it has deleted the others.
 """
 
 
@@ -93,8 +101,9 @@ def discard_command(  # noqa: PLR0913 - one for each option
     """Delete damaged or lost backups, or with --good any that you do not need.
 
     Without --good, it deletes from one target, and first repeats the failed check: verify, prove (give the
-    keys), or a drill. Safety backups and break-glass copies need no check. Pinned, held and locked backups
-    and a target's last good one are always refused. report shows who discarded a backup, and why.
+    keys), or a drill. Intact safety backups and break-glass copies need no --good, and go from every target.
+    Pinned, held and locked backups and a target's last good one are always refused. report shows who
+    discarded a backup, and why.
     """
     names = () if key is None else (key, *more_keys)
     wanted = DiscardFilter(selection=selection, cluster_ids=cluster_id, moved=moved, untrusted=untrusted)
@@ -103,6 +112,9 @@ def discard_command(  # noqa: PLR0913 - one for each option
     options = DrillOptions(server_binary, keys, key_details=key_details or {})
     with cancel_on_signals() as stop, create_reporter(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter, load_identities(source.identity_files))
+        if not good:
+            selected = replace(selected, listed=selected.backups(reporter))
+            good = names_only_never_pruned(selected.backups(), names)
         targets, listing_errors = _list_targets(source, selected, context, everywhere=good)
         request = DiscardRequest(
             targets,
@@ -131,6 +143,8 @@ def discard_command(  # noqa: PLR0913 - one for each option
         else:
             deletions, errors = discard_backups(request, context, confirm)
             print_outcome = functools.partial(_print_deleted, single=len(names) == 1)
+        for note in find_deleted_versions(deletions):
+            print_message(note)
     errors += listing_errors
     if deletions or not errors:
         print_outcome(deletions, output)

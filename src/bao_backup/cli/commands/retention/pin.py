@@ -6,6 +6,7 @@ import click
 import msgspec
 
 from bao_backup.adapters.audit_trail import current_user
+from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.backups import key_argument
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import select_backups
@@ -15,8 +16,12 @@ from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_time
 from bao_backup.core.retention.holds import Pin
-from bao_backup.executor.pin import PinRequest, pin, unpin
+from bao_backup.executor.pin import PinRequest, pin
+from bao_backup.executor.unpin import UnpinRequest, unpin
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import output_option, print_result, print_warnings
+from bao_backup.terminal.progress import LogReporter
 
 PIN_EPILOG = """\b
 Examples:
@@ -84,14 +89,19 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
 def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
     """Remove a backup's pin, so that retention may delete it.
 
-    BACKUP is an ID from `list`, a key, or "latest". The next copy unpins it in the secondary targets, too,
-    except where you have pinned it separately since the last repair.
+    BACKUP is an ID from `list`, a key, or "latest". With --config, the copies of the pin in the secondary
+    targets are removed, too. A pin that was made in one of them stays: unpin that with --target-name.
     """
     selected = select_backups(source, key=key, allow_foreign=False, failover=False)
     backup = selected.find(key)
-    warnings = unpin(selected, backup, by=current_user(), reason=one_line(reason), now=datetime.now(UTC))
-    print_warnings(filter(None, warnings))
-    print_result(output, f"{backup.key}\nunpinned", {"key": backup.key, "pinnedUntil": None})
+    lookup = None if source.target_name else selected.lookup()
+    targets = lookup.targets if lookup else None
+    request = UnpinRequest(selected, backup, key, by=current_user(), reason=one_line(reason), targets=targets)
+    clock = SystemClock()
+    remaining = unpin(request, RunContext(clock, Cancellation(clock), LogReporter()))
+    summary = f"unpinned, except in {', '.join(remaining)}" if remaining else "unpinned"
+    fields = {"key": backup.key, "pinnedUntil": None, "remainingTargets": remaining}
+    print_result(output, f"{backup.key}\n{summary}", fields)
 
 
 def _describe_pin(expiry: datetime, *, is_safe: bool) -> str:
