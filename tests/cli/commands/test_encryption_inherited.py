@@ -176,6 +176,15 @@ def test_reseal_by_url_requires_encrypt_to_if_the_destination_has_encrypted_back
     assert [key for key in world.files() - before if key.endswith(".snap")] == []
 
 
+@pytest.mark.parametrize("variable", ["BAO_BACKUP_ENCRYPT_TO", "BAO_BACKUP_RECIPIENT"])
+def test_an_empty_or_misspelt_variable_stops_a_plain_resealed_copy(
+    world, anna, reseal, monkeypatch, variable
+):
+    place(world, "glass")
+    monkeypatch.setenv(variable, anna.recipient if variable.endswith("RECIPIENT") else "")
+    assert (reseal("glass").code, list((world.folder / "glass").iterdir())) == (1, [])
+
+
 def test_a_backup_resealed_in_plaintext_cannot_be_resealed_again_encrypted(world, anna, reseal):
     """Two copies with the same name would have different unseal keys."""
     place(world, "glass")

@@ -1,12 +1,15 @@
-"""`backup` and `check` refuse a plain backup if encryption was meant. Nothing else is refused."""
+"""`backup`, `check` and `copy` refuse a plain backup if encryption was meant. No recovery is refused."""
+
+import shutil
 
 import pytest
 from tests.harness.age import key_pair
 
+from bao_backup import api
 from bao_backup.adapters.storage.file.store import FolderStore
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.errors.storage import StorageDeniedError
-from bao_backup.core.resolve.local import settings_from_document
+from bao_backup.core.resolve.local import settings_for_copy, settings_from_document
 from bao_backup.core.run.environment import to_environment
 
 pytestmark = pytest.mark.usefixtures("server")
@@ -49,7 +52,7 @@ def assert_refused(run, world, reason):
     return backup
 
 
-def test_a_stray_setting_stops_backup_and_check_but_no_other_command(command, world, stray):
+def test_a_stray_setting_stops_backup_and_check_but_no_recovery(command, world, stray):
     assert command("backup").code == 0
     name = stray()
     assert name in assert_refused(command, world, "InvalidDocument").error_line
@@ -144,3 +147,101 @@ def test_a_listing_that_fails_does_not_stop_a_backup_by_url(by_url, world, recip
     monkeypatch.setattr(FolderStore, "list", deny)
     assert by_url("backup").code == 0
     assert len(list(world.target.rglob("*.snap"))) == 1
+
+
+@pytest.fixture
+def offsite(world):
+    """An empty folder beside a primary target that has a plain backup."""
+    world.add(-2)
+    (world.folder / "offsite").mkdir()
+    return world.folder / "offsite"
+
+
+def name_in_document(world, offsite):
+    target = {"provider": "file", "path": str(offsite)}
+    world.configure(document := world.document(secondaryTargets=[{"name": "offsite", "target": target}]))
+    return document
+
+
+def count_plain(folder):
+    return len(list(folder.rglob("*.snap")))
+
+
+def assert_copy_refused(answer, offsite, reason):
+    assert (answer.code, reason in answer.error_line, count_plain(offsite)) == (1, True, 0)
+
+
+def test_a_stray_setting_stops_a_plain_copy_to_a_target_of_the_document(command, world, offsite, stray):
+    stray()
+    name_in_document(world, offsite)
+    assert_copy_refused(command("copy"), offsite, "InvalidDocument")
+
+
+@pytest.mark.parametrize("stray", ["field"], indirect=True)
+def test_a_misplaced_field_stops_a_plain_copy_to_a_url_unless_its_document_is_not_read(
+    command, world, offsite, stray, monkeypatch
+):
+    stray()
+    assert_copy_refused(command("copy", "--into", str(offsite)), offsite, "InvalidDocument")
+    monkeypatch.setenv("BAO_BACKUP_CONFIG", str(world.config))
+    assert command("copy", "--target", str(world.target), "--into", str(offsite), config=None).code == 0
+
+
+def test_the_variable_in_the_environment_of_a_job_stops_its_plain_copy(
+    command, world, offsite, recipient, monkeypatch
+):
+    document = parse_cluster(name_in_document(world, offsite), strict=True)
+    secrets = str(world.folder / "secrets")
+    settings = settings_for_copy(
+        settings_from_document(document, secrets), document.spec.backup, "offsite", secrets
+    )
+    for name, value in {**to_environment(settings), VARIABLE: recipient}.items():
+        monkeypatch.setenv(name, value)
+    assert_copy_refused(command("copy", config=None), offsite, "InvalidDocument")
+
+
+@pytest.mark.parametrize("variable", [VARIABLE, "BAO_BACKUP_COPY_ENCRYPT_TO"])
+def test_an_empty_variable_stops_a_copy_by_url_until_the_target_has_plain_ones(
+    command, world, offsite, monkeypatch, variable
+):
+    with monkeypatch.context() as patch:
+        patch.setenv(variable, "")
+        assert_copy_refused(command("copy", "--into", str(offsite)), offsite, "InvalidConfiguration")
+    assert command("copy", "--into", str(offsite)).code == 0
+    world.add(-1)
+    monkeypatch.setenv(variable, "")
+    assert (command("copy", "--into", str(offsite)).code, count_plain(offsite)) == (0, 2)
+
+
+def test_plain_copies_follow_encrypted_ones_only_in_a_target_of_the_document(
+    command, world, offsite, recipient
+):
+    assert command("copy", "--into", str(offsite), "--encrypt-to", recipient).code == 0
+    assert command("copy", "--into", str(offsite)).code == 0, "nothing is missing"
+    world.add(-1)
+    assert_copy_refused(command("copy", "--into", str(offsite)), offsite, "InvalidConfiguration")
+    with pytest.raises(api.BaoBackupError) as raised:
+        api.open_catalogue(world.target.as_uri(), "prod").copy(api.open_catalogue(offsite.as_uri(), "prod"))
+    assert (raised.value.reason, count_plain(offsite)) == ("InvalidConfiguration", 0)
+    name_in_document(world, offsite)
+    assert (command("copy").code, count_plain(offsite)) == (0, 1)
+
+
+def test_a_refused_copy_still_copies_the_encrypted_backups(command, by_url, offsite, recipient, monkeypatch):
+    assert by_url("backup", "--cluster", "prod", "--encrypt-to", recipient).code == 0
+    monkeypatch.setenv("BAO_BACKUP_RECIPIENT", recipient)
+    assert_copy_refused(command("copy", "--into", str(offsite)), offsite, "InvalidDocument")
+    assert len(list(offsite.rglob("*.snap.age"))) == 1
+    assert command("copy", "--into", str(offsite), "--since", "1h").code == 0
+
+
+def test_a_stray_setting_stops_no_repair_of_a_plain_target(command, world, offsite, stray):
+    name_in_document(world, offsite)
+    assert command("copy").code == 0
+    stray()
+    name_in_document(world, offsite)
+    next(offsite.rglob("*.snap")).unlink()
+    assert (command("copy").code, count_plain(offsite)) == (0, 1)
+    shutil.rmtree(world.target / "default")
+    answer = command("copy", "--target-name", "offsite", "--into", "primary")
+    assert (answer.code, count_plain(world.target)) == (0, 1)

@@ -67,9 +67,9 @@ def with_environment_recipients(source: ClusterSelection) -> ClusterSelection:
     return source
 
 
-def plaintext_rule_for_url() -> PlaintextRule:
-    """Return the rule for a plain backup to --target. An empty variable may have lost its recipients."""
-    values = map(os.environ.get, (ENCRYPT_TO_VARIABLE, f"{VARIABLE_PREFIX}BACKUP_ENCRYPT_TO"))
+def plaintext_rule_for_url(command: str = "backup") -> PlaintextRule:
+    """Return the rule for the plain backups of `command`. An empty variable may have lost its recipients."""
+    values = map(os.environ.get, (ENCRYPT_TO_VARIABLE, f"{VARIABLE_PREFIX}{command.upper()}_ENCRYPT_TO"))
     return PlaintextRule.ONLY_IF_PLAIN if "" in values else PlaintextRule.UNLESS_ENCRYPTED
 
 

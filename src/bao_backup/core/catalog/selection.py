@@ -3,10 +3,10 @@
 import re
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, time, timedelta
-from itertools import chain, groupby, islice, takewhile
+from itertools import chain, groupby, islice
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, is_encrypted, validate_kind
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, validate_kind
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.duration import parse_duration
@@ -92,23 +92,6 @@ def parse_future_time(text: str, now: datetime) -> datetime:
     return end
 
 
-def find_encryption_stop(backups: Iterable[StoredBackup]) -> StoredBackup | None:
-    """Return the first plaintext backup after the last encrypted one, if encryption stopped recently.
-
-    `backups` are newest first. A CRD that drops the field, or a forgotten option, turns encryption off by
-    accident. Backups that a fallback target encrypted are ignored: they say nothing about this target.
-    """
-    good = [backup for backup in backups if backup.good and not (backup.relayed and is_encrypted(backup.key))]
-    plaintext = list(takewhile(lambda backup: not is_encrypted(backup.key), good))
-    if (
-        not plaintext
-        or len(plaintext) == len(good)
-        or plaintext[0].taken - plaintext[-1].taken > _ENCRYPTION_STOP_ALERT_PERIOD
-    ):
-        return None
-    return plaintext[-1]
-
-
 def parse_class(text: str) -> str:
     """Parse a class name into the form that keys use: "" for "ordinary".
 
@@ -120,9 +103,6 @@ def parse_class(text: str) -> str:
 
 #: How far the clock of a run may be ahead of the watchdog's.
 CLOCK_TOLERANCE = timedelta(minutes=2)
-#: How long it is a finding that encryption stopped. Retention may keep encrypted backups for years.
-_ENCRYPTION_STOP_ALERT_PERIOD = timedelta(days=30)
-ENCRYPTION_STOPPED = "backups are stored in plaintext, though earlier ones in this target are encrypted"
 
 
 class Selection(Value, frozen=True, kw_only=True):

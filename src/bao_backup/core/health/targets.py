@@ -13,12 +13,8 @@ from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.names import plain_key
-from bao_backup.core.catalog.selection import (
-    CLOCK_TOLERANCE,
-    ENCRYPTION_STOPPED,
-    describe_skipped_newer,
-    find_encryption_stop,
-)
+from bao_backup.core.catalog.plaintext import ENCRYPTION_STOPPED, first_plain_after_encryption
+from bao_backup.core.catalog.selection import CLOCK_TOLERANCE, describe_skipped_newer
 from bao_backup.core.catalog.unsigned import unsigned_keys
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
@@ -32,10 +28,9 @@ from bao_backup.core.health.copies import (
     overdue_copies,
 )
 from bao_backup.core.health.finding import Code, Finding, build_finding, worst_first
-from bao_backup.core.health.objectives import Subject, evaluate_objectives
+from bao_backup.core.health.objectives import Subject, evaluate_objectives, evaluate_without_manager
 from bao_backup.core.health.remedies import damage_remedy
 from bao_backup.core.retention.continuity import fork_hint, loss_hint
-from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.targets.copies import offered_by_fallback
 
 #: The findings of `target_findings` that also apply to a target with copies, which may be archived.
@@ -77,7 +72,7 @@ def target_findings(
     if newest is not None and newest.archived:
         why = f"the newest backup {newest.key} is in an archive tier: a restore can take hours to start"
         findings.append(build_finding(Code.BACKUP_ARCHIVED, newest.taken, why))
-    if unencrypted := find_encryption_stop(backups):
+    if unencrypted := first_plain_after_encryption(backups):
         findings.append(build_finding(Code.ENCRYPTION_STOPPED, unencrypted.taken, ENCRYPTION_STOPPED))
     return worst_first(findings)
 
@@ -285,10 +280,7 @@ def _configured_max_age(spec: BackupSpec | None, newest: StoredBackup | None, no
     """Return the maximum age of the newest backup, derived from the document as a manager would."""
     assert spec is not None  # noqa: S101 - without a document, the caller has an age
     status = BackupStatus(last_backup_time=newest.taken if newest else None)
-    schedule = Schedule.parse(spec.schedule, spec.time_zone)
-    objective = evaluate_objectives(spec, schedule, status, now)[Subject.BACKUP]
-    jitter = timedelta(seconds=spec.jitter_seconds if objective.by_schedule else 0)
-    return objective.deadline.max_age + jitter
+    return evaluate_without_manager(spec, status, now)[Subject.BACKUP].deadline.max_age
 
 
 def _backups_to_copy(

@@ -7,7 +7,7 @@ which must end no finding.
 from collections.abc import Mapping
 from typing import NamedTuple
 
-from bao_backup.core.catalog import selection
+from bao_backup.core.catalog import plaintext
 from bao_backup.core.run.outcome import Result
 
 #: The codes of these findings, which are also the types of their conditions.
@@ -31,7 +31,7 @@ def observe(result: Result) -> Observations:
     descriptions = {
         INVENTORY_DROPPED: result.loss_in_words,
         CLUSTER_FORKED: result.forked,
-        ENCRYPTION_STOPPED: selection.ENCRYPTION_STOPPED if result.encryption_stopped else "",
+        ENCRYPTION_STOPPED: plaintext.ENCRYPTION_STOPPED if result.encryption_stopped else "",
     }
     found = {code: description for code, description in descriptions.items() if description}
     checked = set(OBSERVED_CODES if has_listed_target(result) else ())

@@ -1,6 +1,6 @@
 """Selects the warnings of a run that are sent to its receivers."""
 
-from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
+from bao_backup.core.catalog.plaintext import ENCRYPTION_STOPPED
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, SHRUNK_PREFIX, Result
 
 

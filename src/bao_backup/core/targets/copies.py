@@ -19,7 +19,8 @@ from bao_backup.core.catalog.names import (
     plain_key,
     twin_key,
 )
-from bao_backup.core.catalog.selection import Selection, newest_good
+from bao_backup.core.catalog.plaintext import judge_encryption
+from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.formatting import format_count
 from bao_backup.core.retention.holds import PINNED, is_held_by, marked_backups
 from bao_backup.core.retention.plan import plan_retention
@@ -35,6 +36,14 @@ def missing_copies(
     """Return the good backups that have no good copy, newest first."""
     copied_keys = {plain_key(copy.key) for copy in copies if copy.proven}
     return tuple(backup for backup in backups if backup.good and plain_key(backup.key) not in copied_keys)
+
+
+def new_plain_keys(missing: Iterable[StoredBackup], copies: Iterable[StoredBackup]) -> set[str]:
+    """Return the keys of the `missing` backups that would add plaintext to a target without recipients.
+
+    A backup that only repairs one of the target's `copies` adds none.
+    """
+    return {backup.key for backup in missing if not is_encrypted(backup.key)} - {copy.key for copy in copies}
 
 
 def keys_to_decrypt(
@@ -113,16 +122,18 @@ def wanted_copies(
     selection: Selection,
     policy: RetentionPolicy | None,
     now: datetime,
+    required: Collection[str] = (),
 ) -> tuple[StoredBackup, ...]:
     """Return the source's `backups` that a destination holding `copies` should have.
 
-    These are the backups in `selection` that the destination's retention `policy` would keep. Marked backups
-    between the oldest copy and the newest wanted backup are added: after a fork, the Raft index of later
-    backups may have caught up, so that only the marked one shows it. All sequences are newest first.
+    These are the backups in `selection` that the destination's retention `policy` would keep, or whose keys
+    are `required`. Marked backups between the oldest copy and the newest wanted backup are added: after a
+    fork, the Raft index of later backups may have caught up, so that only the marked one shows it. All
+    sequences are newest first.
     """
     wanted = selection.apply(backups)
     if policy is not None:
-        wanted = kept_by_target(wanted, copies, policy, now)
+        wanted = kept_by_target(wanted, copies, policy, now, required)
     if not wanted or not copies:
         return wanted
     wanted_keys = {backup.key for backup in wanted}
@@ -137,9 +148,13 @@ def wanted_copies(
 
 
 def kept_by_target(
-    wanted: Sequence[StoredBackup], copies: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime
+    wanted: Sequence[StoredBackup],
+    copies: Sequence[StoredBackup],
+    policy: RetentionPolicy,
+    now: datetime,
+    required: Collection[str] = (),
 ) -> tuple[StoredBackup, ...]:
-    """Filter out the missing backups that the destination's policy has no use for.
+    """Filter out the missing backups that the destination's policy has no use for, unless `required`.
 
     A hold stops deletions, but is no reason to copy the source's whole history. Each mark only adds the
     backups around its loss or fork. A broken copy that is pinned in the destination is always repaired.
@@ -149,7 +164,7 @@ def kept_by_target(
     replaced = set(map(plain_key, missing_keys))
     existing = [copy for copy in copies if plain_key(copy.key) not in replaced]
     backups = [*missing, *existing]
-    kept = _kept_without_holds(backups, policy, now)
+    kept = _kept_without_holds(backups, policy, now) | set(required)
     for marked in marked_backups(backups, now):
         kept |= _kept_around_break(marked, backups, copies, policy)
     pinned = {copy.key for copy in copies if copy.is_pinned(now)}
@@ -231,8 +246,7 @@ def describe_plain_copies(
     `backups` are the originals, and `copies` what the target held before. Both are newest first.
     """
     count = sum(not is_encrypted(key) for key in copied)
-    newest = max((*newest_good(backups), *newest_good(copies)), key=age_sort_key, default=None)
-    if count and newest is not None and is_encrypted(newest.key):
+    if count and judge_encryption(sorted((*backups, *copies), key=age_sort_key, reverse=True)).is_in_use:
         yield (
             f"{format_count(count, 'older backup')} went to {location} in plaintext, although the newest"
             " one is encrypted: that target has no recipients. Set recipients to encrypt such copies"

@@ -1,16 +1,25 @@
 """Plans a copy: opens and lists its targets, and chooses the backups of each route."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
-from typing import NamedTuple
+from itertools import takewhile
+from typing import NamedTuple, Self
+
+import msgspec
 
 from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.names import plain_key
-from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, Selection, find_encryption_stop, newest_good
+from bao_backup.core.catalog.plaintext import (
+    ENCRYPTION_STOPPED,
+    PlaintextRule,
+    first_plain_after_encryption,
+    plaintext_refusal,
+)
+from bao_backup.core.catalog.selection import Selection, good_backups, newest_good
 from bao_backup.core.catalog.unsigned import unsigned_keys
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target_url import parse_target_url
@@ -26,9 +35,12 @@ from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.core.targets.copies import (
     as_copies,
     as_taken_by_fallback,
+    missing_copies,
+    new_plain_keys,
     offered_by_fallback,
     wanted_copies,
 )
+from bao_backup.executor.own_cluster import find_own_cluster_id
 from bao_backup.executor.targets.copy_route import (
     Route,
     SourceRole,
@@ -36,7 +48,8 @@ from bao_backup.executor.targets.copy_route import (
 )
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.backup.write_probe import backups_missing_error
-from bao_backup.flows.catalog.unmanaged import describe_shared_folder
+from bao_backup.flows.catalog.unmanaged import describe_shared_folder, read_cluster_id
+from bao_backup.flows.retention.turns import check_cluster_has_backups
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.targets.copy import is_same_store
 from bao_backup.flows.transfer.fail_fast import open_fail_fast_store
@@ -63,6 +76,15 @@ class CopyRequest:
     #: Whether the copy is automatic: after a backup, or on a schedule. Such a copy warns only about the
     #: recipients of new copies.
     routine: bool = False
+    #: The cluster's ID, if the user gave it. It may be mistyped.
+    given_cluster_id: str | None = None
+
+    def for_cluster(self, cluster_id: str) -> Self:
+        """Return the request for the cluster that the user names by its ID. No server is asked then."""
+        if not cluster_id or self.selected.settings is None:
+            return self
+        settings = msgspec.structs.replace(self.selected.settings, cluster_id=cluster_id)
+        return replace(self, selected=replace(self.selected, settings=settings), given_cluster_id=cluster_id)
 
     @property
     def repairs_primary(self) -> bool:
@@ -98,6 +120,8 @@ class CopySource(NamedTuple):
     selected: SelectedBackups
     role: SourceRole
     backups: Sequence[StoredBackup]
+    #: The keys of the backups that the destination gets even if its retention would keep only newer ones.
+    required: Collection[str] = ()
 
 
 @dataclass(frozen=True)
@@ -122,8 +146,10 @@ def open_copy_destination(
         hint = "pass --into URL, or set spec.backup.secondaryTargets in the document"
         raise ConfigurationError("copy backups", "there is no secondary target", hint=hint)
     if settings.secondary:
-        return replace(open_target_fail_fast(location, environment), name=settings.secondary.name)
-    return OpenTarget(open_store_at(location, environment), location.target, location.credentials)
+        opened = replace(open_target_fail_fast(location, environment), name=settings.secondary.name)
+    else:
+        opened = OpenTarget(open_store_at(location, environment), location.target, location.credentials)
+    return replace(opened, plaintext=PlaintextRule.ALWAYS)
 
 
 def open_target_fail_fast(location: BackupLocation, environment: Mapping[str, str] | None) -> OpenTarget:
@@ -170,7 +196,10 @@ def plan_copy(request: CopyRequest, context: RunContext) -> CopyPlan:
         if not fallbacks:
             raise
         return CopyPlan(fallbacks, copies, None, error, warnings)
-    sources = (main_source, *fallbacks)
+    sources = (
+        main_source._replace(required=_find_own_newest(request, main_source, copies, context)),
+        *fallbacks,
+    )
     route = plan_route(
         main_source,
         destination,
@@ -210,9 +239,37 @@ def _list_main_source(
             refill = f"bao-backup copy {shell.join(options)}"
             hint += f": if the disk was lost, copy the backups back using the cluster's document: {refill}"
         raise type(error)(error.doing, error.why, hint=hint)
+    if request.given_cluster_id:
+        check_cluster_has_backups(selected.store, backups, {}, context.cancellation, request.given_cluster_id)
     if request.hands_over_encrypted:
         backups = as_taken_by_fallback(backups)
     return CopySource(selected, request.role, backups)
+
+
+def _find_own_newest(
+    request: CopyRequest, source: CopySource, copies: Sequence[StoredBackup], context: RunContext
+) -> Collection[str]:
+    """Return the key of the newest selected backup of the document's cluster, if a neighbour's may hide it.
+
+    The destination's retention goes by time, so in a shared folder it may want only the neighbour's backups.
+    If nobody tells the cluster's ID, this returns the newest backup of each cluster since the last copy.
+    """
+    policy = request.rules.policy if request.rules else None
+    candidates = list(good_backups(request.selection.apply(source.backups)))
+    # A fallback's newest backup may be old, and the destination may have pruned it.
+    if policy is None or source.role is SourceRole.FALLBACK or not missing_copies(candidates[1:], copies):
+        return ()
+    own_id = find_own_cluster_id(request.selected.settings, context.reporter.report)
+    if not own_id:
+        candidates = list(takewhile(lambda backup: missing_copies([backup], copies), candidates))
+    newest: dict[str, str] = {}
+    for backup in candidates:
+        context.cancellation.raise_if_cancelled()
+        if cluster_id := read_cluster_id(source.selected.store, [backup]):
+            newest.setdefault(cluster_id, backup.key)
+        if own_id in newest:
+            return (newest[own_id],)
+    return () if own_id else tuple(newest.values())
 
 
 def _list_fallbacks(
@@ -255,7 +312,7 @@ def _plan_handover(
         return None
     fallback = CopySource(select_in_target(source.selected, request.destination), SourceRole.FALLBACK, copies)
     policy = rules.primary_policy or source.selected.retention
-    primary = replace(source.selected.target, name=PRIMARY)
+    primary = replace(source.selected.target, name=PRIMARY, plaintext=PlaintextRule.ALWAYS)
     route = plan_route(fallback, primary, source.backups, Selection(), policy, now)
     return route if route.missing else None
 
@@ -281,10 +338,23 @@ def plan_route(
     backups = as_copies(offered, signed=signed, encrypts=bool(destination.target.recipients))
     unsigned = unsigned_keys(source.backups) if signed else frozenset()
     copyable = [backup for backup in backups if backup.key not in unsigned]
-    wanted = wanted_copies(copyable, copies, selection, policy, now)
-    return Route(
-        source.selected, source.role, destination, backups, wanted, copies, repairs_primary, unsigned
+    wanted = wanted_copies(copyable, copies, selection, policy, now, source.required)
+    return _without_refused_plaintext(
+        Route(source.selected, source.role, destination, backups, wanted, copies, repairs_primary, unsigned)
     )
+
+
+def _without_refused_plaintext(route: Route) -> Route:
+    """Leave out the plain backups if the destination was meant to be encrypted. The route then fails."""
+    destination = route.destination
+    plain_keys = new_plain_keys(route.missing, route.copies)
+    if destination.target.recipients or not plain_keys:
+        return route
+    refusal = plaintext_refusal(destination.plaintext, route.copies, destination.encryption_requests)
+    if refusal is None:
+        return route
+    wanted = [backup for backup in route.wanted if backup.key not in plain_keys]
+    return replace(route, wanted=wanted, refusal=refusal)
 
 
 def select_in_target(selected: SelectedBackups, target: OpenTarget) -> SelectedBackups:
@@ -325,7 +395,7 @@ def _describe_anomalies(request: CopyRequest, sources: Sequence[CopySource], rou
         if request.destination.target.recipients
         else [backup for backup in route.missing if backup.key not in decrypted]
     )
-    if new_plain_copies and find_encryption_stop(
+    if new_plain_copies and first_plain_after_encryption(
         sorted((*new_plain_copies, *copies), key=age_sort_key, reverse=True)
     ):
         yield f"in {request.destination.location}, {ENCRYPTION_STOPPED}"

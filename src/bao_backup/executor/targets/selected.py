@@ -11,9 +11,11 @@ from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import ClusterBackups, build_catalog, build_cluster_catalogs
 from bao_backup.core.catalog.names import cluster_prefix
+from bao_backup.core.catalog.plaintext import PlaintextRule
 from bao_backup.core.documents.backup_url import matches_target, other_store_error
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.settings import RunSettings
@@ -45,6 +47,9 @@ class OpenTarget:
     tiers: bool = False
     #: For the destination of a copy: its name in the document, if it has one.
     name: str | None = None
+    #: For a destination without recipients: when it takes plain backups, and the settings that forbid them.
+    plaintext: PlaintextRule = PlaintextRule.UNLESS_ENCRYPTED
+    encryption_requests: tuple[Problem, ...] = ()
 
     def objects(self, prefix: str) -> Iterator[Stored]:
         """List the objects below the folder."""

@@ -9,8 +9,9 @@ from msgspec.structs import replace
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
 from bao_backup.core.catalog.listing import build_catalog, count_damaged
+from bao_backup.core.catalog.plaintext import ENCRYPTION_STOPPED, first_plain_after_encryption
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, find_encryption_stop, find_slot_duplicates
+from bao_backup.core.catalog.selection import find_slot_duplicates
 from bao_backup.core.errors.base import BaoBackupError, wrap_if_unexpected
 from bao_backup.core.retention.continuity import describe_loss_hold, fork_hint
 from bao_backup.core.run.settings import RunSettings
@@ -74,7 +75,7 @@ def diagnose_target(
         warnings += (sharing,)
     else:
         warnings += _describe_unmanaged(receipt, store, backups, context, trusted, target_name)
-    has_stopped_encrypting = find_encryption_stop(backups) is not None
+    has_stopped_encrypting = first_plain_after_encryption(backups) is not None
     if has_stopped_encrypting:
         warnings += (ENCRYPTION_STOPPED,)
     last_verified, last_drill = _find_last_checks(receipt, store, backups, trusted, context.clock.now())

@@ -1,6 +1,6 @@
 """Streams a copy of a stored backup with a new Shamir seal."""
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -25,6 +25,7 @@ from bao_backup.core.catalog.names import (
     receipt_key,
     stored_key,
 )
+from bao_backup.core.catalog.plaintext import PlaintextRule
 from bao_backup.core.catalog.receipt import (
     Receipt,
     Verification,
@@ -34,7 +35,7 @@ from bao_backup.core.catalog.receipt import (
     stored_fingerprint,
 )
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.configuration import ConfigurationError, Problem
 from bao_backup.core.errors.keys import KeysRefusedError, SealUnsupportedError
 from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import StoredDiffersError
@@ -49,7 +50,7 @@ from bao_backup.flows.barrier.entries import RecordStream
 from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.storage.read import read_fingerprint
-from bao_backup.flows.targets.recipients import confirmed_recipients, seems_encrypted
+from bao_backup.flows.targets.recipients import confirmed_recipients, find_one_off_refusal
 from bao_backup.flows.transfer.age import can_decrypt
 from bao_backup.flows.transfer.pipeline import VerifiedStream
 from bao_backup.flows.transfer.writer import SnapshotWriter
@@ -138,20 +139,21 @@ def prove_all_readable(source: SnapshotSource, unsealed: Unsealed) -> ProvenBack
     return proven
 
 
-def inherit_recipients(source: SnapshotSource, store: Store, prefix: str) -> tuple[str, ...]:
+def inherit_recipients(
+    source: SnapshotSource, store: Store, prefix: str, rule: PlaintextRule, requests: Sequence[Problem]
+) -> tuple[str, ...]:
     """Return the original backup's age recipients, for a copy in a target that configures none.
 
-    Raises ConfigurationError if the copy would be unencrypted, although the backup or the target is
-    encrypted.
+    Raises ConfigurationError if the copy would be unencrypted, although the backup is encrypted, or the
+    target's `rule` or the `requests` for encryption forbid it.
     """
-    if is_encrypted(source.stored.key):
-        if recipients := confirmed_recipients(source.receipt, source.context.identities):
-            return recipients
-        why = "the backup is encrypted, but no receipt lists the recipients for its copy"
-    elif seems_encrypted(store, prefix):
-        why = "backups in this target are encrypted, but no recipients are known for this one"
-    else:
+    if not is_encrypted(source.stored.key):
+        if refusal := find_one_off_refusal(store, prefix, rule, requests):
+            raise refusal
         return ()
+    if recipients := confirmed_recipients(source.receipt, source.context.identities):
+        return recipients
+    why = "the backup is encrypted, but no receipt lists the recipients for its copy"
     hint = "pass the recipients with --encrypt-to, or use --file"
     raise ConfigurationError(f"reseal into {store.location}", why, hint=hint)
 

@@ -8,7 +8,7 @@ from contextlib import closing
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, is_encrypted
-from bao_backup.core.catalog.plaintext import PlaintextRule, plaintext_refusal
+from bao_backup.core.catalog.plaintext import PlaintextRule, judge_encryption, plaintext_refusal
 from bao_backup.core.check.identities import IdentityTrial, evaluate_identities
 from bao_backup.core.check.report import (
     CheckLine,
@@ -51,12 +51,11 @@ def evaluate_recipients(
     The line fails if `rule` would refuse a backup. Yields nothing for a target that does not use encryption.
     """
     backups = listing[1] if listing else ()
-    good_backups = [backup for backup in backups if backup.good]
-    plain_count = sum(not is_encrypted(backup.key) for backup in good_backups)
+    plain_count = sum(not is_encrypted(backup.key) for backup in backups if backup.good)
     if not recipients:
         if listing and (refusal := plaintext_refusal(rule, backups)):
             yield failed_line("recipients", refusal)
-        elif good_backups and is_encrypted(good_backups[0].key):
+        elif judge_encryption(backups).is_in_use:
             message = (
                 "the newest backup in this target is encrypted, but a new one would be stored in plaintext"
             )

@@ -8,11 +8,13 @@ from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.backups import StoredBackup, Trigger
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND, backup_key, is_encrypted, short_id
+from bao_backup.core.catalog.plaintext import PlaintextRule
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import RestoreUnknownError, SafetyBackupError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError
 from bao_backup.core.restore.proposal import Proposal
+from bao_backup.core.restore.records import LaterRestore
 from bao_backup.core.restore.repetition import DocumentHistory, check_not_repeated, read_history
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
@@ -21,7 +23,7 @@ from bao_backup.flows.backup.run import BackupFlow, RetryPolicy
 from bao_backup.flows.restore.compare import StoredSnapshot
 from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.targets.recipients import confirmed_recipients, seems_encrypted
+from bao_backup.flows.targets.recipients import confirmed_recipients, find_one_off_refusal
 from bao_backup.flows.transfer.age import can_decrypt
 from bao_backup.ports import Store
 
@@ -93,23 +95,26 @@ class SafetyBackup:
                 return None
         return before
 
-    def check_history(self, proposal: Proposal, listed: Sequence[StoredBackup]) -> None:
+    def check_history(
+        self, proposal: Proposal, listed: Sequence[StoredBackup], later: Sequence[LaterRestore]
+    ) -> None:
         """Look for earlier safety backups of an OpenBaoRestore, in the store and in `listed`. Writes nothing.
 
-        Raises RestoreRepeatedError if the document has run before, and SafetyBackupError if the store fails.
+        Raises like `check_not_repeated`, which also judges `later`, and SafetyBackupError if the store fails.
         """
         settings = self._settings
-        if settings.accepted is None or settings.safety is None or self._store is None:
+        if settings.accepted is None:
             return
-        prefix = settings.safety.prefix
         try:
-            listed = (*listed, *build_catalog(self._store.list(prefix), prefix))
+            if settings.safety is not None and self._store is not None:
+                prefix = settings.safety.prefix
+                listed = (*listed, *build_catalog(self._store.list(prefix), prefix))
         except StorageDeniedError as error:  # a restore by key needs no list permission
             self.warnings += (f"{NOT_CHECKED_PREFIX}whether this document has run before: {error.summary}",)
         except StorageError as error:
             raise SafetyBackupError(_describe_action(proposal), str(error)) from error
         self._history = read_history(settings, settings.accepted, listed)
-        check_not_repeated(settings.restore, self._history, proposal)
+        check_not_repeated(settings, self._history, later, proposal)
 
     def resolve_recipients(self, proposal: Proposal) -> None:
         """Determine the encryption recipients, if the target names none. Writes nothing.
@@ -194,7 +199,7 @@ class SafetyBackup:
                 return recipients
         elif self._settings.uid:  # a document without recipients means plaintext
             with suppress(StorageError):  # the listing is only needed for a warning
-                if seems_encrypted(store, location.prefix):
+                if find_one_off_refusal(store, location.prefix, PlaintextRule.UNLESS_ENCRYPTED):
                     self.warnings += (_PLAINTEXT_WARNING,)
             return ()
         elif proposal.encrypted:
@@ -202,7 +207,7 @@ class SafetyBackup:
                 "the backup to restore is encrypted, and no receipt names the recipients for the safety"
                 " backup"
             )
-        elif not seems_encrypted(store, location.prefix):
+        elif not find_one_off_refusal(store, location.prefix, PlaintextRule.UNLESS_ENCRYPTED):
             return ()
         hint = "name them with --encrypt-to or in the document, or give --no-safety-backup"
         raise SafetyBackupError(f"back up the old data to {self.location}", why, hint=hint)

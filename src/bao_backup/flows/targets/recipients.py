@@ -13,8 +13,9 @@ from contextlib import suppress
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import is_encrypted, plain_key
+from bao_backup.core.catalog.plaintext import PlaintextRule, plaintext_refusal
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.selection import newest_good
+from bao_backup.core.errors.configuration import ConfigurationError, Problem
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.targets.copies import (
@@ -95,13 +96,14 @@ def confirmed_recipients(receipt: Receipt | None, identities: Sequence[object]) 
     return recipients if recipients and can_decrypt(identities, recipients) else ()
 
 
-def seems_encrypted(store: Store, prefix: str) -> bool:
-    """Guess from the stored backups whether the cluster's backups in this target are meant to be encrypted.
+def find_one_off_refusal(
+    store: Store, prefix: str, rule: PlaintextRule, requests: Sequence[Problem] = ()
+) -> ConfigurationError | None:
+    """Return the error that refuses a plain safety backup or resealed copy in this folder, or None.
 
-    That is so if the newest good backup of any class is encrypted, or the one that "latest" selects. Returns
-    False if listing is denied. Raises any other StorageError.
+    A folder that may not be listed counts as empty. Raises any other StorageError.
     """
+    backups: Sequence[StoredBackup] = ()
     with suppress(StorageDeniedError):  # a write by key needs no list permission
-        good = [backup for backup in build_catalog(store.list(prefix), prefix) if backup.good]
-        return any(is_encrypted(backup.key) for backup in (*good[:1], *newest_good(good)))
-    return False
+        backups = build_catalog(store.list(prefix), prefix)
+    return plaintext_refusal(rule, backups, requests, is_one_off=True)

@@ -182,10 +182,12 @@ def _write_to_target(
     if origin is None or backup is None:
         why = "--into needs a stored backup, because a file has no cluster name or backup time"
         raise ConfigurationError("reseal a file", why, hint="use --file, or pass a stored backup")
-    destination = open_destination(source, origin, url)
+    destination = open_destination("reseal", source, origin, url)
     context = opened.source.context
     prefix = cluster_prefix(destination.path_prefix, origin.namespace, origin.name)
-    recipients = destination.target.recipients or inherit_recipients(opened.source, destination.store, prefix)
+    recipients = destination.target.recipients or inherit_recipients(
+        opened.source, destination.store, prefix, destination.plaintext, destination.encryption_requests
+    )
     writer = SnapshotWriter(destination.store, recipients, context)
     receipt = store_copy(
         writer, prefix, _reseal_with_warnings(opened, seal), backup, prove_copy, origin.signing_key

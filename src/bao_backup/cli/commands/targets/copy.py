@@ -16,7 +16,7 @@ from bao_backup.cli.selection.cluster import (
     resolve_secrets_folder,
     selection_options,
 )
-from bao_backup.cli.selection.destination import open_destination
+from bao_backup.cli.selection.destination import open_destination, with_encryption_requests
 from bao_backup.cli.selection.encryption import encrypt_option, identity_option, reject_encrypt_to
 from bao_backup.cli.selection.lookup import hints_for_current_command
 from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, select_backups
@@ -76,18 +76,26 @@ The document's copy.maxAge applies unless you give --into, --since or --until.
     type=click.Path(path_type=Path, file_okay=False),
     help="Folder with the credentials of the secondary target. Default: the environment.",
 )
+@click.option(
+    "--cluster-id",
+    default="",
+    metavar="ID",
+    help="If clusters share the folder, the ID of this one. Default: the ID that the"
+    " document's servers report.",
+)
 @encrypt_option("the copies in the URL of --into")
 @time_options
 @click.option("--timeout", metavar="DURATION", help="Stop after this time. The next run continues.")
 @result_option
 @quiet_option
 @with_notifications("copy")
-def copy_command(
+def copy_command(  # noqa: PLR0913 - one for each option
     *,
     source: ClusterSelection,
     output: str,
     into: str | None,
     into_credentials: Path | None,
+    cluster_id: str,
     selection: Selection,
     timeout: str | None,
     result: Path | None,
@@ -107,7 +115,7 @@ def copy_command(
         if into is not None and (":" in into or "/" in into or selected.spec is None):
             url = normalize_target_option(into)
             check_same_prefix(selected, url)
-            destination = open_destination(source, selected, url, into_credentials)
+            destination = open_destination("copy", source, selected, url, into_credentials)
             return _build_request(source, selected, destination, selection, None)
         reject_encrypt_to(source)
         if into_credentials is not None:
@@ -120,9 +128,12 @@ def copy_command(
         if settings is not None and settings.secondary is not None:
             destination_names.append(settings.secondary.name)
         destination = open_copy_destination(settings)
+        if destination.name != PRIMARY:  # a stray setting must not block a repair
+            destination = with_encryption_requests(destination, source)
         print_warnings(destination.target.warnings)
         rules = settings.secondary if settings else None
-        return _build_request(source, replace(selected, settings=settings), destination, wanted, rules)
+        request = _build_request(source, replace(selected, settings=settings), destination, wanted, rules)
+        return request.for_cluster(cluster_id)
 
     with create_reporter(quiet=quiet) as reporter:
         outcome, run_result = run_task(

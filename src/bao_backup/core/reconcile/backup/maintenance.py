@@ -174,8 +174,9 @@ def _start_if_due(
         return status, requeue_at
     if document.spec.paused or check_restore_hold(document) or observed.stopping or observed.terminating:
         return status, requeue_at
-    if _lacks_source(context, kind):
-        return status, requeue_at  # it starts after the next backup
+    would_copy_plaintext = kind.task is Task.COPY and observed.unmet_encryption(kind.target or COPY)
+    if would_copy_plaintext or _lacks_source(context, kind):
+        return status, requeue_at  # it starts once the document is corrected, or after the next backup
     if not observed.has_maintenance_capacity or any(
         _get_status(context, other).active for other in _list_kinds(context)
     ):
