@@ -9,6 +9,7 @@ from tests.fakes.store import Fault, FaultyStore
 from tests.flows.site import KEY, SLOT
 
 from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import attestation_key, backup_key, folder_of, pin_key, receipt_key
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InterruptedRunError
@@ -18,6 +19,13 @@ from bao_backup.core.run.partial_success import judge_stored_backup
 from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts
 from bao_backup.core.storage.providers import Provider
+from bao_backup.flows.retention.automatic_pins import (
+    PinNotes,
+    TargetBackups,
+    backup_name,
+    copies_by_name,
+    ensure_pinned,
+)
 
 TAGS = {"bao-backup-expires": "true"}
 DENIED = StorageDeniedError("tag", "403")
@@ -111,11 +119,9 @@ def test_only_an_unavailable_store_keeps_a_backup_from_trying_the_other_pins(run
     assert run.bucket.exempted == (expected if goes_on else set())
 
 
-@pytest.mark.parametrize(
-    ("is_google", "has_rule", "code"), [(True, True, 10), (True, False, 0), (False, True, 0)]
-)
-def test_only_a_denied_hold_under_a_rule_is_a_partial_success(run, is_google, has_rule, code):
-    """A tag that cannot be read may be right, and `pin` has exited with 10 if it is not."""
+@pytest.mark.parametrize("is_google", [False, True])
+@pytest.mark.parametrize(("has_rule", "code"), [(True, 10), (False, 0)])
+def test_a_denied_exemption_under_a_rule_is_a_partial_success(run, is_google, has_rule, code):
     if is_google:
         run.settings = replace(run.settings, target=Target(provider=Provider.GCS, bucket="bucket"))
     rule = ExpiryRule(days=30, spares=SparedPins.ENDLESS if is_google else SparedPins.ALL)
@@ -123,6 +129,28 @@ def test_only_a_denied_hold_under_a_rule_is_a_partial_success(run, is_google, ha
     run.pin(run.back_up().key)
     result, _ = judge_stored_backup(run.back_up(Fault("exempt", DENIED)))
     assert (result.succeeded, result.exit_code) == (True, code)
+
+
+def test_a_tag_that_cannot_be_read_may_be_right_and_only_warns(run):
+    run.bucket.facts = StoreFacts(lifecycle=(ExpiryRule(days=30, spares=SparedPins.ALL),))
+    run.pin(run.back_up().key)
+    result = run.back_up(Fault("read_tags", DENIED))
+    assert (result.pin_not_exempt, len(result.warnings)) == (False, 1)
+
+
+@pytest.mark.parametrize("is_automatic", [False, True])
+def test_a_rule_that_cannot_spare_a_pin_fails_a_backup_unless_the_pin_is_automatic(run, is_automatic):
+    run.settings = replace(run.settings, target=Target())
+    run.bucket.facts = StoreFacts(lifecycle=(ExpiryRule(days=14),))
+    key, now = run.back_up().key, datetime.now(UTC)
+    if is_automatic:
+        backups = build_catalog(run.bucket.list(folder_of(key)), folder_of(key))
+        copies = copies_by_name([TargetBackups("primary", run.bucket, Target(), backups)])[backup_name(key)]
+        ensure_pinned(copies, PinNotes([], []), by="anna", reason="the restored backup", now=now)
+    else:
+        run.pin(key, now + timedelta(days=30))
+    result = run.back_up()
+    assert (result.pin_not_exempt, len(result.warnings)) == (not is_automatic, 1)
 
 
 def test_on_google_a_backup_holds_a_pinned_one_once_a_rule_exists_and_releases_it_after_an_unpin(run):

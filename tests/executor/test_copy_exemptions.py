@@ -1,5 +1,6 @@
 """Which objects a copy exempts from lifecycle rules, at what cost, and what it does after a failure."""
 
+import json
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -38,17 +39,18 @@ class Site:
 
     def __init__(self, folder):
         self.world, self.bucket = World(folder), MemoryStore("far")
+        self.bucket.tags = TAGGED.tags
         self.keys = [self.world.add(day) for day in range(3)]
 
-    def pin(self, key, until=FOREVER):
+    def pin(self, key, until=FOREVER, *, automatic=False):
         """Pin a backup in the folder, and return the keys that its copy must keep."""
-        (self.world.target / pin_key(key, until)).write_text("{}")
+        (self.world.target / pin_key(key, until)).write_text(json.dumps({"automatic": automatic}))
         return {key, f"{key}.json", pin_key(key, until)}
 
-    def copy(self, *faults, target=TAGGED, since=None, routine=False):
+    def copy(self, *faults, target=TAGGED, since=None, routine=False, source=None):
         """Copy, and return the outcome. `calls` then has the requests to the bucket."""
         folder, credentials = parse_target_url(self.world.target.as_uri()), CredentialFiles()
-        source = OpenTarget(open_store(folder, {}), folder, credentials)
+        source = source or OpenTarget(open_store(folder, {}), folder, credentials)
         store = FaultyStore(self.bucket, faults)
         self.calls = store.calls
         request = CopyRequest(
@@ -76,18 +78,30 @@ def test_a_copy_exempts_only_the_backups_whose_pin_is_in_force(site, is_copied_b
     assert site.bucket.exempted == expected
 
 
-@pytest.mark.parametrize("case", ["no tag", "another tag", "no pin", "expired", "not copied"])
-def test_a_target_without_the_tag_or_without_pins_gets_no_further_request(site, case):
+@pytest.mark.parametrize(
+    ("case", "further_requests"),
+    [
+        ("no tag", ["list", "describe"]),
+        ("another tag", ["list", "describe"]),
+        ("timed on Google", ["list", "describe"]),
+        ("expired", ["list"]),
+        ("no pin", []),
+        ("not copied", []),
+    ],
+)
+def test_a_copy_reads_the_rules_once_for_all_pins_and_no_tags_without_the_tag(site, case, further_requests):
     target = {
         "no tag": Target(bucket="far"),
         "another tag": Target(bucket="far", tags={"team": "blue"}),
+        "timed on Google": GOOGLE,
     }.get(case, TAGGED)
-    if case != "no pin":
-        site.pin(site.keys[0], datetime.now(UTC) - timedelta(days=1) if case == "expired" else FOREVER)
+    until = datetime.now(UTC) + timedelta(days=-1 if case == "expired" else 90)
+    for key in () if case == "no pin" else site.keys:
+        site.pin(key, until)
     since = datetime.now(UTC) if case == "not copied" else None
     site.copy(target=target, since=since)
     site.copy(target=target, since=since)
-    assert [method for method, _ in site.calls] == ["list"]
+    assert [method for method, key in site.calls if "/history" not in key] == ["list", *further_requests]
     assert site.bucket.exempted == set()
 
 
@@ -178,15 +192,13 @@ def test_a_failed_exemption_is_an_error_only_if_a_rule_must_be_expected(
         (GOOGLE, (BY_AGE,), 90, True),
     ],
 )
-def test_a_rule_that_cannot_spare_a_pin_fails_the_copy_that_brings_it(
-    site, target, rules, days, is_in_danger
-):
+def test_a_rule_that_cannot_spare_a_pin_fails_every_copy(site, target, rules, days, is_in_danger):
     site.bucket.facts = StoreFacts(lifecycle=rules)
     site.pin(site.keys[0], datetime.now(UTC) + timedelta(days=days))
     outcome = site.copy(target=target)
     assert isinstance(outcome.error, PinNotExemptError) is is_in_danger
     assert any("despite the pin" in warning for warning in outcome.warnings) is is_in_danger
-    assert site.copy(target=target).error is None
+    assert isinstance(site.copy(target=target).error, PinNotExemptError) is is_in_danger
 
 
 @pytest.mark.parametrize(
@@ -204,16 +216,73 @@ def test_on_google_a_copy_holds_an_endless_pin_unless_no_rule_exists(site, rules
     assert site.bucket.exempted == (expected if is_held else set())
 
 
-def test_on_google_a_copy_without_an_endless_pin_sends_no_further_request(site):
-    site.pin(site.keys[0], datetime.now(UTC) + timedelta(days=90))
-    site.copy(target=GOOGLE)
-    site.copy(target=GOOGLE)
-    assert [method for method, _ in site.calls] == ["list"]
-
-
-def test_a_copy_that_brings_no_pin_only_warns_if_it_cannot_read_the_tags(site):
+@pytest.mark.parametrize(
+    ("fault", "is_known"), [(Fault("read_tags", DENIED), False), (Fault("exempt", DENIED), True)]
+)
+def test_an_earlier_pin_fails_a_copy_only_if_its_backup_is_known_not_to_be_exempt(site, fault, is_known):
     site.bucket.facts = StoreFacts(lifecycle=(BY_TAG,))
     site.pin(site.keys[0])
-    site.copy()
-    outcome = site.copy(Fault("exempt", DENIED))
+    site.copy(Fault("exempt", DENIED))
+    outcome = site.copy(fault)
+    assert (isinstance(outcome.error, PinNotExemptError), len(outcome.warnings)) == (is_known, 1)
+
+
+@pytest.mark.parametrize(
+    ("target", "rules", "is_in_danger"),
+    [
+        (TAGGED, (BY_TAG,), True),
+        (GOOGLE, (BY_AGE,), True),
+        (Target(bucket="far"), (ExpiryRule(days=30),), True),
+        (Target(bucket="far"), (), False),
+        (TAGGED, (), False),
+    ],
+)
+def test_if_the_listing_after_a_copy_fails_the_pinned_originals_are_judged(site, target, rules, is_in_danger):
+    site.bucket.facts = StoreFacts(lifecycle=rules)
+    site.copy(target=target)
+    site.pin(site.keys[0])
+    outcome = site.copy(Fault("list", DENIED, call=2), target=target)
+    assert isinstance(outcome.error, PinNotExemptError) is is_in_danger
+    assert outcome.warnings
+
+
+def test_a_copy_warns_if_it_fails_to_read_the_rules_for_a_pin_that_it_cannot_exempt(site):
+    site.pin(site.keys[0])
+    outcome = site.copy(Fault("describe", DENIED), target=Target(bucket="far"))
     assert (outcome.error, len(outcome.warnings)) == (None, 1)
+
+
+def test_on_google_the_hold_of_an_endless_pin_also_covers_a_timed_one(site):
+    site.bucket = ObjectHoldStore("far")
+    site.bucket.facts = StoreFacts(lifecycle=(BY_AGE,))
+    site.pin(site.keys[0])
+    site.pin(site.keys[0], datetime.now(UTC) + timedelta(days=90))
+    assert site.copy(target=GOOGLE).warnings == ()
+
+
+@pytest.mark.parametrize(("users_days", "fails"), [(None, False), (10, False), (20, True), (90, True)])
+def test_an_automatic_pin_that_holds_in_the_source_only_warns_and_hides_no_users_pin(site, users_days, fails):
+    site.bucket.facts = StoreFacts(lifecycle=(ExpiryRule(days=14),))
+    now = datetime.now(UTC)
+    site.pin(site.keys[0], now + timedelta(days=30), automatic=True)
+    if users_days:
+        site.pin(site.keys[0], now + timedelta(days=users_days))
+    for _ in range(2):
+        outcome = site.copy(target=Target(bucket="far"))
+        assert (isinstance(outcome.error, PinNotExemptError), len(outcome.warnings)) == (fails, 1)
+
+
+@pytest.mark.parametrize(("original", "fails"), [("kept", False), ("expiring", True), ("lost", True)])
+def test_an_automatic_pin_fails_a_copy_if_the_source_does_not_keep_the_backup_either(site, original, fails):
+    untagged, rule = Target(bucket="far"), StoreFacts(lifecycle=(ExpiryRule(days=14),))
+    site.pin(site.keys[0], datetime.now(UTC) + timedelta(days=30), automatic=True)
+    site.copy(target=untagged)
+    source = OpenTarget(site.bucket, untagged, CredentialFiles())
+    site.bucket = MemoryStore("further")
+    site.copy(target=untagged, source=source)
+    site.bucket.facts = rule
+    if original == "expiring":
+        source.store.facts = rule
+    if original == "lost":
+        source.store.delete(site.keys[0])
+    assert isinstance(site.copy(target=untagged, source=source).error, PinNotExemptError) is fails

@@ -13,7 +13,7 @@ from bao_backup.core.catalog.backups import KeysProof, StoredBackup
 from bao_backup.core.catalog.names import backup_key
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.documents.secondary_targets import PRIMARY
-from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, wrap_if_unexpected
 from bao_backup.core.run.full_target import writing_to_target
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import build_backup_result, build_failure_result
@@ -24,8 +24,14 @@ from bao_backup.executor.targets.nesting import describe_nesting
 from bao_backup.flows.backup.diagnosis import TargetDiagnosis, diagnose_target
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
 from bao_backup.flows.retention.continuity import InventoryWatch
-from bao_backup.flows.retention.exemptions import retry_exemptions
+from bao_backup.flows.retention.exemptions import (
+    ListedTarget,
+    Unexempted,
+    describe_unexempted,
+    exempt_all_pinned,
+)
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.default_lock import find_missing_lock
 from bao_backup.ports import Bao, Clock, Reporter, Store
 from bao_backup.wiring import (
     connect_for_run,
@@ -126,18 +132,14 @@ def execute_backup(
             with_warnings = replace(completed, warnings=warnings + diagnosis.warnings)
             result = _finish_backup(settings, with_warnings, diagnosis, store, bao, context, trusted)
             # After retention, which must not wait for a store that fails to tag.
-            unexempted = retry_exemptions(store, settings.target, diagnosis.backups, context)
+            target = ListedTarget(store, settings.target, diagnosis.backups)
+            result = _check_protection(result, completed.receipt, target, context)
             expiries = (
                 *bao.lifetimes().expiries,
                 *store_credential_expiries(settings.target, settings.credentials, environment),
                 *signing_key_expiries(settings, signing_key),
             )
-            return replace(
-                result,
-                warnings=(*result.warnings, *unexempted.warnings),
-                pin_not_exempt=unexempted.error is not None,
-                expiries=sort_expiries(expiries),
-            )
+            return replace(result, expiries=sort_expiries(expiries))
 
         return completed, finish
 
@@ -160,6 +162,21 @@ def execute_backup(
         return RunOutcome(context.cancellation.wait_for(finish, RETENTION_GRACE), None)
     except InterruptedRunError as error:
         return RunOutcome(_result_without_retention(settings, completed, error, context.clock.now()), None)
+
+
+def _check_protection(result: Result, receipt: Receipt, target: ListedTarget, context: RunContext) -> Result:
+    """Check the new backup's lock, exempt the pinned backups, and add what failed to the result."""
+    warnings = list(result.warnings)
+    try:
+        if receipt.locked_until is None and find_missing_lock(target.store, target.settings, warnings.append):
+            result = replace(result, lock_missing=True)
+        unexempted = exempt_all_pinned(target, context)
+    except Exception as error:  # noqa: BLE001 - neither a signal nor a defect undoes the backup
+        cause = wrap_if_unexpected("exempt pinned backups", error)
+        unexempted = Unexempted((describe_unexempted(target.store, cause),))
+    return replace(
+        result, warnings=(*warnings, *unexempted.warnings), pin_not_exempt=unexempted.error is not None
+    )
 
 
 def _result_without_retention(

@@ -256,6 +256,19 @@ def test_a_default_lock_passes_unless_it_is_declared_but_not_seen_on_the_probe(e
     assert (line.state is P, remedy in line.remedy) == (not remedy, True)
 
 
+@pytest.mark.parametrize(
+    ("lock", "lock_seen", "state"),
+    [
+        (False, False, F),
+        (True, False, F),
+        (UnknownFact.NOT_PERMITTED, False, LineState.WARNING),
+        (False, True, P),
+    ],
+)
+def test_a_declared_default_lock_fails_only_if_the_bucket_itself_reports_none(lock, lock_seen, state):
+    assert line_of("lock", StoreFacts(lock=lock), locked_by_default=True, lock_seen=lock_seen).state is state
+
+
 DAY = timedelta(days=1)
 WEEK = RetentionPolicy(max_age=7 * DAY)
 

@@ -161,6 +161,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
             retry=retry,
             targets=targets,
             target_name=source.target_name,
+            is_standalone=is_standalone,
         )
     record_run_result(run_result, schedule)
     if error is not None:

@@ -19,7 +19,13 @@ from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.policies.lifecycle import CENTURY_PREFIX
 from bao_backup.core.retention.holds import PIN_EXEMPTION_HINT, can_exempt_pin, rule_deletes_before
 from bao_backup.core.retention.policy import KEEP_PERIODS, ClassPolicy, RetentionPolicy, deletes_backups
-from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
+from bao_backup.core.storage.facts import (
+    NO_DEFAULT_LOCK,
+    NO_DEFAULT_LOCK_HINT,
+    ExpiryRule,
+    StoreFacts,
+    UnknownFact,
+)
 from bao_backup.core.values import Value
 
 #: The names of the lines that `evaluate_store_facts` returns, in order.
@@ -76,7 +82,7 @@ def evaluate_store_facts(facts: StoreFacts, expected: StoreExpectations) -> tupl
     """Return a line for each of `FACT_LINE_NAMES`."""
     return (
         _evaluate_versioning(facts, expected),
-        _unreadable_lock_warning(facts, expected) or _evaluate_lock(facts, expected),
+        _default_lock_problem(facts, expected) or _evaluate_lock(facts, expected),
         _evaluate_lifecycle(facts, expected),
         _evaluate_upload_cleanup(facts, expected),
         _evaluate_encryption(facts, expected),
@@ -110,11 +116,14 @@ def _evaluate_versioning(facts: StoreFacts, expected: StoreExpectations) -> Chec
     return passed_line(name, "on: deleted backups remain as old versions", remedy)
 
 
-def _unreadable_lock_warning(facts: StoreFacts, expected: StoreExpectations) -> CheckLine | None:
-    """Return a warning if runs cannot see the locks that the bucket sets by default, otherwise None."""
+def _default_lock_problem(facts: StoreFacts, expected: StoreExpectations) -> CheckLine | None:
+    """Return a line if the declared default lock is missing, or runs cannot see the bucket's locks."""
     if expected.lock_days:
         return None
     if expected.locked_by_default and expected.lock_seen is False:
+        if facts.lacks_default_lock:
+            error = StorageError("use object lock", NO_DEFAULT_LOCK, hint=NO_DEFAULT_LOCK_HINT)
+            return failed_line("lock", error)
         remedy = "set a default retention on the bucket, and grant the identity s3:GetObjectRetention"
         return warning_line("lock", "s3.objectLock is set, but no lock was found on the test object", remedy)
     if not facts.locks_unreadable or facts.lock is False or not (expected.may_delete or expected.must_delete):

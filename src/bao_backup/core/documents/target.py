@@ -313,6 +313,11 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         """The number of days for which each object is locked. 0: no lock."""
         return self.object_lock.days if self.object_lock else 0
 
+    @property
+    def relies_on_default_lock(self) -> bool:
+        """Whether the target declares that its bucket locks new objects, and sets no locks of its own."""
+        return bool(self.s3 and self.s3.object_lock) and not self.object_lock
+
     def lock_for(self, key: str) -> ObjectLock | None:
         """Return the lock that the new object `key` gets, if any.
 

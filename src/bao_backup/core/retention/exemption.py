@@ -1,11 +1,12 @@
-"""Judges whether a store's lifecycle rules delete a pinned backup, after `pin` has tried to exempt it."""
+"""Judges whether a store's lifecycle rules delete a pinned backup, after an attempt to exempt it."""
 
 from collections.abc import Mapping
 from datetime import datetime
 from typing import NamedTuple
 
+from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.storage import PinNotExemptError
-from bao_backup.core.retention.holds import PIN_EXEMPTION_HINT, can_exempt_pin
+from bao_backup.core.retention.holds import PIN_EXEMPTION_HINT, can_exempt_pin, rule_deletes_before
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, ExpiryRule
 
 _EXPIRING = {EXPIRY_TAG: EXPIRY_TAG_EXPIRES}
@@ -22,14 +23,23 @@ class Exemption(NamedTuple):
 
 
 class Lifecycle(NamedTuple):
-    """What is known of the lifecycle rules for one pinned backup."""
+    """What is known of a store's lifecycle rules."""
 
-    #: Those for which `rule_deletes_before` holds.
     rules: tuple[ExpiryRule, ...] = ()
     #: Why the rules are unknown. None if they are known.
     unknown_reason: str | None = None
     #: Whether it is normal for this target that they are unknown, so that each pin would warn.
     is_routinely_unknown: bool = False
+
+    @property
+    def may_have_rules(self) -> bool:
+        """Whether there are rules, or they are unknown."""
+        return bool(self.rules or self.unknown_reason)
+
+    def before(self, backup: StoredBackup, until: datetime) -> Lifecycle:
+        """Keep only the rules that would delete the backup before `until`."""
+        rules = tuple(rule for rule in self.rules if rule_deletes_before(rule, backup, until))
+        return self._replace(rules=rules)
 
 
 class ExemptionAttempt(NamedTuple):
@@ -48,8 +58,9 @@ class ExemptionAttempt(NamedTuple):
 def judge_exemption(attempt: ExemptionAttempt, lifecycle: Lifecycle) -> Exemption:
     """Return whether the backup is safe, and otherwise a warning or an error.
 
-    It is an error if a known rule deletes the backup, or if the rules are unknown and a backup with our tag
-    was not exempted. Any other doubt is a warning.
+    `lifecycle` has only the rules that act before the pin ends. It is an error if a known rule deletes the
+    backup, or if the rules are unknown and a backup with our tag was not exempted. Any other doubt is a
+    warning.
     """
     failure = f" (it was not exempted: {attempt.failure})" if attempt.failure else ""
     tags = attempt.tags or {}

@@ -49,6 +49,8 @@ class Pin(Value, frozen=True, kw_only=True, omit_defaults=False):
     time: Moment | None = None
     by: str = ""
     reason: str = ""
+    #: Whether `restore` or `accept` set it, without being asked to.
+    automatic: bool = False
 
 
 class ClearedMark(Value, frozen=True, kw_only=True):

@@ -99,6 +99,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     encryption_stopped: bool = False
     #: For a backup and a routine copy: whether it failed to exempt a pinned backup that a rule will delete.
     pin_not_exempt: bool = False
+    #: For a backup and a copy: whether the bucket reports no default lock, although `s3.objectLock` is set.
+    lock_missing: bool = False
     warnings: tuple[str, ...] = ()
     #: When the credentials of a backup or a check expire, the earliest first.
     expiries: tuple[Expiry, ...] = ()

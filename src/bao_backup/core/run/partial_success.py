@@ -14,6 +14,8 @@ def failed_guarantees(result: Result) -> list[str]:
         failed.append("retention failed")
     if result.pin_not_exempt:
         failed.append("a pinned backup is not exempt from a lifecycle rule")
+    if result.lock_missing:
+        failed.append("a bucket with s3.objectLock has no default lock")
     return failed
 
 

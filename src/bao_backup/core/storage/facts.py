@@ -21,6 +21,11 @@ EXPIRY_TAG = "bao-backup-expires"
 EXPIRY_TAG_EXPIRES = "true"
 EXPIRY_TAG_PINNED = "pinned"
 
+NO_DEFAULT_LOCK = "s3.objectLock is set, but the bucket has no default retention, so it locks nothing"
+NO_DEFAULT_LOCK_HINT = (
+    "enable object lock on the bucket, and either give it a default retention or set objectLock in the target"
+)
+
 
 class SparedPins(StrEnum):
     """Which pinned backups `pin` can exempt from a lifecycle rule."""
@@ -99,3 +104,8 @@ class StoreFacts(Value, frozen=True, kw_only=True):
     free: int | None = None
     #: Owner and mode of a folder, as text.
     access: str = ""
+
+    @property
+    def lacks_default_lock(self) -> bool:
+        """Whether the store itself reports that it does not lock new objects."""
+        return not (isinstance(self.lock, UnknownFact) or self.lock_default)

@@ -52,11 +52,13 @@ def run_backups(
     retry: RetryPolicy | None,
     targets: TargetLog,
     target_name: str | None = None,
+    is_standalone: bool = False,
 ) -> RunOutcome:
     """Execute the backup that `load` describes, and write its result. The process exits afterwards.
 
     From cron, `load` returns `SlotRuns`: the fallback targets are then tried if needed, the copies are made,
-    and `targets` collects each target's result. A manager starts each of those as a separate run.
+    and `targets` collects each target's result. A manager starts each of those as a separate run. Only
+    a run that `is_standalone`, and so has no manager to report to, can end as a partial success.
     """
 
     def run(loaded: RunSettings | SlotRuns, context: RunContext) -> RunOutcome:
@@ -66,8 +68,12 @@ def run_backups(
             )
 
         if isinstance(loaded, RunSettings):
-            return attempt(loaded)
-        return _back_up_and_copy(loaded, attempt, context, environment, targets)
+            outcome = attempt(loaded)
+        else:
+            outcome = _back_up_and_copy(loaded, attempt, context, environment, targets)
+        if is_standalone and outcome.error is None:
+            return RunOutcome(*judge_stored_backup(outcome.result))
+        return outcome
 
     return run_with_result(
         load,
@@ -97,8 +103,8 @@ def _back_up_and_copy(
 ) -> RunOutcome:
     """Back up into the first target that works, then copy the backup to the others.
 
-    Each attempt and each copy has its own deadline. Once a target has the backup, a failure makes the run a
-    partial success.
+    Each attempt and each copy has its own deadline. Once a target has the backup, a failure is only added to
+    the result.
     """
     targets.names.extend({**runs.backups, **runs.copies})
     outcomes: dict[str, RunOutcome] = {}
@@ -140,9 +146,10 @@ def _back_up_and_copy(
             loss=result.loss or copied.loss,
             forked=result.forked or copied.forked,
             pin_not_exempt=result.pin_not_exempt or copied.pin_not_exempt,
+            lock_missing=result.lock_missing or copied.lock_missing,
         )
     result = replace(result, failed_targets=tuple(failures), warnings=(*warnings, *result.warnings))
-    return RunOutcome(*judge_stored_backup(result))
+    return RunOutcome(result, None)
 
 
 def _with_retries_due(runs: SlotRuns, targets: TargetLog) -> SlotRuns:

@@ -12,18 +12,23 @@ from bao_backup.core.catalog.names import plain_key
 from bao_backup.core.catalog.selection import newest_good
 from bao_backup.core.documents.target_url import target_options
 from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
-from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError, PinNotExemptError
+from bao_backup.core.errors.storage import (
+    CopiesMissingError,
+    ObjectArchivedError,
+    PinNotExemptError,
+    StorageError,
+)
 from bao_backup.core.formatting import format_count
-from bao_backup.core.storage.facts import EXPIRY_TAG
 from bao_backup.core.targets.copies import keys_to_decrypt, missing_copies
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.verdicts import collect_verdicts
 from bao_backup.flows.retention.copy_continuity import CopyContinuity
 from bao_backup.flows.retention.exemptions import (
+    ListedTarget,
     Unexempted,
-    exempt_pinned_copies,
-    may_need_object_hold_update,
+    exempt_all_pinned,
     remove_exemption,
+    was_ever_pinned,
 )
 from bao_backup.flows.retention.release import propagate_acceptances, propagate_releases
 from bao_backup.flows.run_context import RunContext
@@ -61,6 +66,8 @@ class Route:
     repairs_primary: bool = False
     #: The keys of the backups that are not wanted because they have no signature.
     unsigned: frozenset[str] = frozenset()
+    #: Why the plain backups that the destination lacks are left out of `wanted`.
+    refusal: BaoBackupError | None = None
 
     @property
     def decrypt_keys(self) -> frozenset[str]:
@@ -80,7 +87,7 @@ class RouteOutcome:
     """The result of copying along one route."""
 
     verdicts: list[VerifiedBackup]
-    #: The error that interrupted the route before all backups were copied.
+    #: Why not all backups were copied: an interruption, or the route's refusal.
     error: BaoBackupError | None
     warnings: tuple[str, ...]
     #: How many of the wanted backups have no copy because they are not good.
@@ -155,10 +162,8 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
         if route.role is SourceRole.PRIMARY:
             warnings += _propagate_releases(route, percent, context)
         # After the releases, so that a copy that was just unpinned is not exempted.
-        if flow.may_have_copied_pin or _needs_exemptions(route, context):
-            unexempted = exempt_pinned_copies(
-                destination.store, target, source.prefix, context, has_new_pin=flow.may_have_copied_pin
-            )
+        if flow.may_have_copied_pin or any(map(was_ever_pinned, route.copies)):
+            unexempted = _exempt_pinned_copies(route, context, has_new_pin=flow.may_have_copied_pin)
             warnings += unexempted.warnings
     copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
     earlier_copies = () if routine and target.recipients else route.copies
@@ -183,7 +188,14 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
         )
     verdicts = [verified for verified in verdicts if verified.key not in archived]
     return RouteOutcome(
-        verdicts, error, tuple(warnings), len(skipped), len(archived), broken, unsigned, unexempted.error
+        verdicts,
+        error or route.refusal,
+        tuple(warnings),
+        len(skipped),
+        len(archived),
+        broken,
+        unsigned,
+        unexempted.error,
     )
 
 
@@ -271,12 +283,17 @@ def _propagate_releases(route: Route, percent: int, context: RunContext) -> list
     return list(dict.fromkeys(warnings))
 
 
-def _needs_exemptions(route: Route, context: RunContext) -> bool:
-    """Whether the destination can exempt objects from a lifecycle rule, and an earlier copy may need it."""
-    if route.destination.target.provider.facts.traits.exempts_by_hold:
-        return any(map(may_need_object_hold_update, route.copies))
-    had_pin = any(copy.is_pinned(context.clock.now()) for copy in route.copies)
-    return EXPIRY_TAG in route.destination.target.tags and had_pin
+def _exempt_pinned_copies(route: Route, context: RunContext, *, has_new_pin: bool) -> Unexempted:
+    """Exempt the destination's pinned backups. If it cannot be listed, judge their originals."""
+    source = ListedTarget(route.source.store, route.source.target.target, route.backups)
+    destination = route.destination
+    copies: Sequence[StoredBackup]
+    try:
+        copies, failure = list_backups(destination, route.source.prefix), None
+    except StorageError as error:
+        copies, failure = route.backups, error
+    listed = ListedTarget(destination.store, destination.target, copies, has_new_pin, failure)
+    return exempt_all_pinned(listed, context, source)
 
 
 def _interruption_error(

@@ -94,7 +94,12 @@ class PreparedCheck(NamedTuple):
             partial(load_identities, [self.drill_identities]) if self.drill_identities else None
         )
         return CheckFlow(
-            replace(self.request, expiries=self.request.expiries + store_expiries),
+            replace(
+                self.request,
+                expiries=self.request.expiries + store_expiries,
+                copies_locked_by_default=self.copies is not None
+                and self.copies.target.relies_on_default_lock,
+            ),
             connect=None if bao is None else lambda: connect(bao),
             open_store=lambda: open_store_at(location, environment),
             context=context._replace(identities=self.identities),
@@ -137,7 +142,7 @@ def prepare_check(
             prefix=location.prefix,
             retention=run.retention if run else None,
             lock_days=target.lock_days,
-            locked_by_default=bool(target.s3 and target.s3.object_lock),
+            locked_by_default=target.relies_on_default_lock,
             encryption=" with the key ".join(part for part in (sse, target.kms_key) if part),
             has_expiry_tag=EXPIRY_TAG in target.tags,
             exempts_by_hold=target.provider.facts.traits.exempts_by_hold,

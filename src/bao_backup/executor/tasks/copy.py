@@ -15,7 +15,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import count_damaged
 from bao_backup.core.catalog.names import display_id, plain_key
 from bao_backup.core.catalog.selection import newest_good
-from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.base import BaoBackupError, PartialSuccessError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.retention.continuity import fork_hint
@@ -44,11 +44,13 @@ from bao_backup.executor.targets.copy_route import (
 from bao_backup.executor.targets.selected import OpenTarget
 from bao_backup.executor.tasks import prune
 from bao_backup.executor.tasks.verdicts import result_from_verdicts
+from bao_backup.flows.attestations.history import find_emptying_discard
 from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.retention.plan import JustifiedPlan
 from bao_backup.flows.retention.turns import check_newest_is_own
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.default_lock import find_missing_lock
 from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.verify.verify import VerifiedBackup
 
@@ -80,6 +82,8 @@ class CopyOutcome:
     #: How many backups in the destination are recorded as damaged, or lost. None: unknown.
     damaged: int | None = None
     holdings: Holdings | None = None
+    #: Whether the destination's bucket lacks the default lock that `s3.objectLock` declares.
+    lock_missing: bool = False
 
     @property
     def verdicts(self) -> list[VerifiedBackup]:
@@ -128,10 +132,12 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
     if error is None and handed_over and rules and rules.prunes:
         error = _prune_destination(request, rules, copies, planned.sources, context)
     damaged = None if error else count_damaged(copies)
-    # A routine copy has not failed: its result tells the manager or the backup run.
-    if error is None and not request.routine:
-        error = _find_exemption_error(outcomes)
     warnings = [*planned.warnings, *(warning for outcome in outcomes for warning in outcome.warnings)]
+    missing_lock = None
+    if error is None:
+        missing_lock = find_missing_lock(destination.store, destination.target, warnings.append)
+        # A routine copy has not failed: its result tells the manager or the backup run.
+        error = None if request.routine else _find_failed_guarantee(outcomes, missing_lock)
     warnings += _describe_gap(destination, too_old, planned.copies)
     return CopyOutcome(
         location=destination.location,
@@ -152,15 +158,19 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
             prefix,
             copies,
             was_empty=not planned.copies,
+            discarded=None if planned.copies else find_emptying_discard(destination.store, prefix),
         ),
+        lock_missing=missing_lock is not None,
     )
 
 
-def _find_exemption_error(outcomes: Sequence[RouteOutcome]) -> BaoBackupError | None:
-    """Return the first failure to exempt a pinned copy, unless a failed copy matters more."""
+def _find_failed_guarantee(
+    outcomes: Sequence[RouteOutcome], missing_lock: PartialSuccessError | None
+) -> PartialSuccessError | None:
+    """Return the first exemption error, or else `missing_lock`, unless a failed copy matters more."""
     if any(verdict.exit_code for outcome in outcomes for verdict in outcome.verdicts):
         return None
-    return next(filter(None, (outcome.exemption_error for outcome in outcomes)), None)
+    return next(filter(None, (outcome.exemption_error for outcome in outcomes)), missing_lock)
 
 
 def outcome_when_not_due(request: CopyRequest, planned: CopyPlan) -> CopyOutcome:
@@ -205,6 +215,7 @@ def build_result(outcome: CopyOutcome, started: datetime, finished: datetime) ->
         left_out=sum(route.broken for route in outcome.routes),
         holdings=outcome.holdings,
         pin_not_exempt=any(route.exemption_error for route in outcome.routes),
+        lock_missing=outcome.lock_missing,
     )
 
 

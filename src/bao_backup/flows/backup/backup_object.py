@@ -136,8 +136,7 @@ class BackupObject:
         stores change it later.
         """
         doing = f"verify {self._store.location}/{self._settings.key}"
-        options = self._settings.target.s3
-        if options and options.object_lock and stored.locked_until is None:
+        if self._settings.target.relies_on_default_lock and stored.locked_until is None:
             self.warnings.append(NO_LOCK_WARNING)
         head = self._store.head(self._settings.key)
         if not _etags_match(stored, head):

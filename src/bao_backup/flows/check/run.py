@@ -66,6 +66,8 @@ class CheckRequest(Value, frozen=True, kw_only=True):
     recipients: tuple[str, ...] = ()
     #: Those of the cluster's other targets, by the target's name.
     other_recipients: Mapping[str, tuple[str, ...]] = {}
+    #: Whether the secondary target relies on its bucket's default lock.
+    copies_locked_by_default: bool = False
     plaintext: PlaintextRule = PlaintextRule.ALWAYS
     #: The server is checked with the primary target. Drills read it, so only it calls for an identity.
     is_primary: bool = True
@@ -228,7 +230,9 @@ class CheckFlow:
     def _check_copy_target(self, open_store: Callable[[], Store]) -> CheckLine:
         """Check the secondary target like the primary one, except for retention: it has its own rules."""
         lines = CheckLines(self._context.cancellation)
-        expected = StoreExpectations(prefix=self._request.expected.prefix)
+        expected = StoreExpectations(
+            prefix=self._request.expected.prefix, locked_by_default=self._request.copies_locked_by_default
+        )
         StoreCheck(lines, open_store, expected, self._request.probe_id, self._context.clock).run()
         return summarize_copy_target(lines.all)
 

@@ -83,7 +83,7 @@ def ensure_pinned(copies: Sequence[Copy], notes: PinNotes, *, by: str, reason: s
         return
     errors = []
     for target, backup in usable:
-        body = msgspec.json.encode(Pin(key=backup.key, time=now, by=by, reason=reason))
+        body = msgspec.json.encode(Pin(key=backup.key, time=now, by=by, reason=reason, automatic=True))
         try:
             pin_backup(target.store, backup, until, body + b"\n")
         except PIN_ERRORS as error:

@@ -4,17 +4,24 @@ A snapshot is exempted after the objects that must stay with it, and loses its e
 tag alone shows whether an exemption is complete.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
+from functools import cache, partial
 from typing import NamedTuple
 
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
-from bao_backup.core.catalog.listing import build_catalog
-from bao_backup.core.catalog.names import attestation_key, parse_attestation_keys, pin_key, receipt_key
+from bao_backup.core.catalog.listing import build_catalog, find_forms, is_broken
+from bao_backup.core.catalog.names import (
+    AttestationName,
+    attestation_key,
+    parse_attestation_keys,
+    pin_key,
+    receipt_key,
+)
 from bao_backup.core.documents.target import Target
-from bao_backup.core.errors.base import BaoBackupError, wrap_if_unexpected
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import (
     ObjectNotFoundError,
     PinNotExemptError,
@@ -24,9 +31,9 @@ from bao_backup.core.retention.exemption import Exemption, ExemptionAttempt, Lif
 from bao_backup.core.retention.holds import (
     MARK_KINDS,
     PINNED,
-    rule_deletes_before,
 )
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, UnknownFact
+from bao_backup.flows.retention.holds import read_pin
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
 
@@ -39,6 +46,19 @@ _ESSENTIAL_KINDS = {
     PINNED,
     *MARK_KINDS,
 }
+
+
+class ListedTarget(NamedTuple):
+    """A target, and a cluster's backups in it."""
+
+    store: Store
+    settings: Target
+    backups: Sequence[StoredBackup]
+    #: Whether this run may have copied a pin there. No run has exempted that pin's backup yet.
+    has_new_pin: bool = False
+    #: Set if the store has failed, so that nothing is exempted. If it could not be listed, `backups` are the
+    #: originals of its copies.
+    error: StorageError | None = None
 
 
 class Unexempted(NamedTuple):
@@ -60,8 +80,8 @@ def exempt_pinned(
         return Exemption(is_safe=True)
     is_untagged = tags_are_known and EXPIRY_TAG not in target.tags
     never_known = is_untagged and not target.provider.facts.traits.reports_lifecycle_rules
-    lifecycle = _read_lifecycle(store, backup, until, is_routinely_unknown=never_known)
-    if not (lifecycle.rules or lifecycle.unknown_reason or EXPIRY_TAG in target.tags):
+    lifecycle = _read_lifecycle(store, is_routinely_unknown=never_known).before(backup, until)
+    if not (lifecycle.may_have_rules or EXPIRY_TAG in target.tags):
         return Exemption(is_safe=True)
     is_exempt = False
     failure = None
@@ -76,150 +96,128 @@ def exempt_pinned(
     return judge_exemption(attempt, lifecycle)
 
 
-def _read_lifecycle(
-    store: Store, backup: StoredBackup, until: datetime, *, is_routinely_unknown: bool
-) -> Lifecycle:
+def exempt_all_pinned(
+    target: ListedTarget, context: RunContext, source: ListedTarget | None = None
+) -> Unexempted:
+    """Exempt a target's pinned backups after a backup, or after a copy from `source`.
+
+    Every pin in force is judged as by `pin`, so runs fail for as long as a backup is known to be in danger.
+    Without such a pin, no rules and no tags are read.
+    """
+    warnings: list[str | None] = []
+    if target.error:
+        warnings.append(describe_unexempted(target.store, target.error))
+    elif target.settings.provider.facts.traits.exempts_by_hold:
+        warnings += _release_object_holds(target, context)
+    error = None
+    for pin, exemption in _judge_pins(target, context):
+        warnings.append(exemption.warning)
+        if exemption.error and not _only_warns(pin, target, source, context):
+            error = exemption.error
+    return Unexempted(tuple(dict.fromkeys(filter(None, warnings))), error)
+
+
+def was_ever_pinned(backup: StoredBackup) -> bool:
+    """Whether the backup has a pin, or had one. Only such a backup concerns `exempt_all_pinned`."""
+    return bool(parse_attestation_keys(backup.attestations, {PINNED, AttestationKind.UNPINNED}))
+
+
+def describe_unexempted(store: Store, error: BaoBackupError) -> str:
+    """Return the warning that the error kept a run from exempting the store's pinned backups."""
+    return (
+        f"a lifecycle rule may delete pinned backups in {store.location}, because they were not exempted "
+        f"({_describe_failure(error)}); the next backup or copy into that target tries again"
+    )
+
+
+def _release_object_holds(target: ListedTarget, context: RunContext) -> Iterator[str]:
+    """Release the object holds of unpinned backups. Yields warnings, which may be empty."""
+    for backup in target.backups:
+        was_unpinned = parse_attestation_keys(backup.attestations, {AttestationKind.UNPINNED})
+        if was_unpinned and backup.pinned_until != FOREVER:
+            context.cancellation.raise_if_cancelled()
+            yield remove_exemption(target.store, target.settings, backup)
+
+
+def _judge_pins(target: ListedTarget, context: RunContext) -> Iterator[tuple[AttestationName, Exemption]]:
+    """Exempt the backup of each pin in force, and yield the pin with its judgement."""
+    read_lifecycle = cache(partial(_read_lifecycle, target.store, is_routinely_unknown=True))
+    for backup in target.backups:
+        pins = parse_attestation_keys(backup.attestations, {PINNED})
+        for pin in pins:
+            if backup.lost or pin.moment <= context.clock.now():
+                continue
+            context.cancellation.raise_if_cancelled()
+            lifecycle = read_lifecycle().before(backup, pin.moment)
+            # The longest pin decides whether the backup can have an object hold.
+            exemption, error = _exempt_and_judge(target, backup, pins[-1].moment, lifecycle)
+            if error and error.transient:  # each further backup would wait for the same retries
+                target = target._replace(error=error)
+            yield pin, exemption
+
+
+def _exempt_and_judge(
+    target: ListedTarget, backup: StoredBackup, until: datetime, lifecycle: Lifecycle
+) -> tuple[Exemption, StorageError | None]:
+    """Exempt the backup if its target has a way to. Return the judgement, and the store's error, if any.
+
+    A backup that is exempt by its tag costs one request. If that request fails, the backup may well be
+    exempt, so the failure is only a warning.
+    """
+    store, tags = target.store, target.settings.tags
+    by_hold = target.settings.provider.facts.traits.exempts_by_hold
+    can_exempt = lifecycle.may_have_rules if by_hold else EXPIRY_TAG in tags
+    is_due = target.has_new_pin or by_hold
+    is_exempt, error = can_exempt, target.error
+    if can_exempt and not error:
+        try:
+            with suppress(ObjectNotFoundError):  # deleted since the listing
+                is_due = is_due or store.read_tags(backup.key).get(EXPIRY_TAG) == EXPIRY_TAG_EXPIRES
+                if is_due:
+                    is_exempt = _exempt(store, backup, until)
+        except StorageError as caught:
+            error = caught
+    failure = _describe_failure(error) if error and is_due else None
+    attempt = ExemptionAttempt(f"{store.location}/{backup.key}", until, is_exempt, failure, tags)
+    exemption = judge_exemption(attempt, lifecycle)
+    if error and not exemption.error:
+        return Exemption(False, describe_unexempted(store, error)), error
+    return exemption, error
+
+
+def _only_warns(
+    pin: AttestationName, target: ListedTarget, source: ListedTarget | None, context: RunContext
+) -> bool:
+    """Whether a rule that defeats this pin in the target is no reason to fail the run.
+
+    Nobody asked for an automatic pin, so it fails only a copy whose source does not keep the backup either.
+    """
+    try:
+        is_automatic = read_pin(target.store, attestation_key(*pin)).automatic
+    except StorageError:
+        return False  # it may be a user's pin
+    if source is None or not is_automatic:
+        return is_automatic
+    originals = list(find_forms(source.backups, pin.backup))
+    in_source = _judge_pins(source._replace(backups=originals), context)
+    return not (any(map(is_broken, originals)) or any(exemption.error for _, exemption in in_source))
+
+
+def _read_lifecycle(store: Store, *, is_routinely_unknown: bool) -> Lifecycle:
+    """Read the store's rules. `is_routinely_unknown` applies if the store does not report them."""
     try:
         rules = store.describe().lifecycle
     except StorageError as error:
-        return Lifecycle((), error.why, is_routinely_unknown)
+        return Lifecycle((), error.why)
     if isinstance(rules, UnknownFact):
         # Backups work without the permission to read the rules, so only `check` mentions that it is missing.
         is_routinely_unknown |= rules is UnknownFact.NOT_PERMITTED
         return Lifecycle((), "the store does not report them", is_routinely_unknown)
-    return Lifecycle(tuple(rule for rule in rules if rule_deletes_before(rule, backup, until)))
+    return Lifecycle(rules)
 
 
 def _describe_failure(error: BaoBackupError) -> str:
     return "; ".join(filter(None, (error.why, error.hint)))
-
-
-def exempt_pinned_copies(
-    store: Store, target: Target, prefix: str, context: RunContext, *, has_new_pin: bool
-) -> Unexempted:
-    """Exempt each backup below `prefix` whose pin is in force.
-
-    Earlier pins are included: that retries a failure, and a repaired object has the target's tags again.
-    With a new pin, the rules are judged as by `pin`, also if the target cannot exempt anything. Without one,
-    a failure to tag only warns: the backups may all be exempt already.
-    """
-    try:
-        copies = build_catalog(store.list(prefix), prefix)
-    except StorageError as cause:
-        return Unexempted((_describe_unexempted(store, cause, "copy"),))
-    failures: list[StorageError] = []
-    if target.provider.facts.traits.exempts_by_hold:
-        warnings, error = _update_object_holds(store, target, copies, context)
-    else:
-        failures = _exempt_all_pinned(store, copies, context, lambda _copy: EXPIRY_TAG in target.tags)
-        warnings, error = _describe_first(store, failures, "copy"), None
-    if has_new_pin and not error:
-        error = _find_endangered(store, target, _pins_in_force(copies, context), failures)
-    if error and not warnings:
-        warnings = (error.message,)
-    return Unexempted(warnings, error)
-
-
-def retry_exemptions(
-    store: Store, target: Target, backups: Iterable[StoredBackup], context: RunContext
-) -> Unexempted:
-    """After a backup, exempt the pinned `backups` that are not exempt.
-
-    A backup that is exempt by its tag costs one request. Without the tag on the target, none is sent. A
-    failure to tag only warns: the backup may be exempt already, and otherwise `pin` has reported the error.
-    """
-
-    def expires(backup: StoredBackup) -> bool:
-        return EXPIRY_TAG in target.tags and store.read_tags(backup.key).get(EXPIRY_TAG) == EXPIRY_TAG_EXPIRES
-
-    try:
-        if target.provider.facts.traits.exempts_by_hold:
-            return _update_object_holds(store, target, backups, context)
-        failures = _exempt_all_pinned(store, backups, context, expires)
-        return Unexempted(_describe_first(store, failures, "backup"))
-    except Exception as error:  # noqa: BLE001 - neither a signal nor a defect undoes the backup
-        cause = wrap_if_unexpected("exempt pinned backups", error)
-        return Unexempted((_describe_unexempted(store, cause, "backup"),))
-
-
-def may_need_object_hold_update(backup: StoredBackup) -> bool:
-    """Whether the backup may lack an object hold that it needs, or may have one that it no longer needs."""
-    was_unpinned = parse_attestation_keys(backup.attestations, {AttestationKind.UNPINNED})
-    return backup.pinned_until == FOREVER or bool(was_unpinned)
-
-
-def _update_object_holds(
-    store: Store, target: Target, backups: Iterable[StoredBackup], context: RunContext
-) -> Unexempted:
-    """Put an object hold on the backups that are pinned forever, as `pin` does. Release unpinned ones."""
-    warnings: list[str | None] = []
-    error = None
-    for backup in filter(may_need_object_hold_update, backups):
-        context.cancellation.raise_if_cancelled()
-        if backup.pinned_until != FOREVER:
-            warnings.append(remove_exemption(store, target, backup))
-        elif not backup.lost:
-            exemption = exempt_pinned(store, target, backup, FOREVER, tags_are_known=True)
-            warnings.append(exemption.warning)
-            error = error or exemption.error
-    return Unexempted(tuple(filter(None, warnings)), error)
-
-
-def _pins_in_force(
-    backups: Iterable[StoredBackup], context: RunContext
-) -> Iterator[tuple[StoredBackup, datetime]]:
-    """Yield each pinned backup that is not lost, with the end of its pin."""
-    for backup in backups:
-        if backup.pinned_until and backup.is_pinned(context.clock.now()) and not backup.lost:
-            context.cancellation.raise_if_cancelled()
-            yield backup, backup.pinned_until
-
-
-def _exempt_all_pinned(
-    store: Store,
-    backups: Iterable[StoredBackup],
-    context: RunContext,
-    needs_exemption: Callable[[StoredBackup], bool],
-) -> list[StorageError]:
-    """Exempt the backups whose pin is in force, and return the failures."""
-    failures = []
-    for backup, until in _pins_in_force(backups, context):
-        try:
-            with suppress(ObjectNotFoundError):  # deleted since the listing
-                if needs_exemption(backup):
-                    _exempt(store, backup, until)
-        except StorageError as error:
-            failures.append(error)
-            if error.transient:
-                break  # each further backup would wait for the same retries
-    return failures
-
-
-def _find_endangered(
-    store: Store,
-    target: Target,
-    pins: Iterable[tuple[StoredBackup, datetime]],
-    failures: Sequence[StorageError],
-) -> PinNotExemptError | None:
-    """Return the first error that `pin` would raise. After any failure, no backup counts as exempt."""
-    failure = _describe_failure(failures[0]) if failures else None
-    for backup, until in pins:
-        attempt = ExemptionAttempt(f"{store.location}/{backup.key}", until, False, failure, target.tags)
-        lifecycle = _read_lifecycle(store, backup, until, is_routinely_unknown=False)
-        if error := judge_exemption(attempt, lifecycle).error:
-            return error
-    return None
-
-
-def _describe_first(store: Store, failures: Sequence[StorageError], command: str) -> tuple[str, ...]:
-    return tuple(_describe_unexempted(store, failure, command) for failure in failures[:1])
-
-
-def _describe_unexempted(store: Store, error: BaoBackupError, command: str) -> str:
-    return (
-        f"a lifecycle rule may delete pinned backups in {store.location}, because they were not exempted "
-        f"({_describe_failure(error)}); the next {command} into that target tries again"
-    )
 
 
 def remove_exemption(store: Store, target: Target, backup: StoredBackup, *, except_pins: bool = False) -> str:

@@ -70,17 +70,21 @@ def read_holds(store: Readable, backup: StoredBackup, now: datetime) -> Iterator
         )
 
 
+def read_pin(store: Readable, key: str) -> Pin:
+    """Read a pin. If its content is unreadable, the reason says so. Raises StorageError."""
+    try:
+        return decode_json(read_small(store, key, MAX_ATTESTATION_BYTES), Pin)
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError, ObjectArchivedError:
+        return Pin(reason=_UNREADABLE_REASON)
+
+
 def read_hold(store: Readable, name: AttestationName) -> Hold:
     """Read a pin, or a `shrunk` or `forked` mark, as a hold. Raises StorageError.
 
     The object's existence is what holds the backup, so a hold is returned even if the content is unreadable.
     """
     if name.kind == PINNED:
-        try:
-            body = read_small(store, attestation_key(*name), MAX_ATTESTATION_BYTES)
-            pin = decode_json(body, Pin)
-        except msgspec.MsgspecError, UnicodeDecodeError, RecursionError, ObjectArchivedError:
-            pin = Pin(reason=_UNREADABLE_REASON)
+        pin = read_pin(store, attestation_key(*name))
         kind = HoldKind.PINNED
         return Hold(
             kind=kind, backup=name.backup, time=pin.time, until=name.moment, by=pin.by, reason=pin.reason

@@ -17,7 +17,6 @@ from bao_backup.core.errors.storage import (
     ObjectNotFoundError,
     StorageError,
 )
-from bao_backup.flows.retention.exemptions import exempt_pinned, remove_exemption  # noqa: F401
 from bao_backup.flows.storage.read import read_small
 from bao_backup.ports import Store
 
