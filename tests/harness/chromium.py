@@ -111,6 +111,14 @@ class Tab:
         for kind in ("keyDown", "keyUp"):
             self.call("Input.dispatchKeyEvent", type=kind, **_KEYS[key])
 
+    def click(self, selector: str) -> None:
+        """Click the start of the first element that matches the selector, with the mouse."""
+        self.value(f"document.querySelector({json.dumps(selector)}).scrollIntoView()")
+        box = self.value(f"document.querySelector({json.dumps(selector)}).getBoundingClientRect().toJSON()")
+        place = {"x": box["x"] + 40, "y": box["y"] + 20}
+        for kind in ("mousePressed", "mouseReleased"):
+            self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **place)
+
     def tab_to(self, selector: str) -> None:
         """Press Tab until an element that matches the selector has a visible focus."""
         for _ in range(15):

@@ -121,6 +121,19 @@ def test_the_report_page_shows_hostile_markup_from_the_store_as_plain_text(tab: 
     page = tmp_path / "report.html"
     page.write_text(format_page(made, None), encoding="utf-8")
     check(tab, page.as_uri(), 26)
+    tab.value("document.body.style.fontFamily = 'DejaVu Sans'")
+    assert (
+        tab.value("[...document.querySelectorAll('td')].filter(e => e.scrollWidth > e.clientWidth).length")
+        == 0
+    )
+
+
+def test_each_click_on_the_restore_command_selects_it(tab: Tab) -> None:
+    with showing([cluster("a/b")]) as (url, _):
+        tab.open(f"{url}cluster?namespace=a&name=b")
+        for _ in range(2):
+            tab.click("pre")
+            assert [tab.value("getSelection().toString()").strip()] == tab.texts("pre")
 
 
 def test_the_keyboard_alone_leads_from_the_fleet_page_to_a_clusters_charts(tab: Tab) -> None:

@@ -117,6 +117,13 @@ addEventListener("DOMContentLoaded", () => {
 addEventListener("focusin", ({ target }) => {
   if (target.matches("pre")) getSelection().selectAllChildren(target);
 });
+// By default, a click on selected text clears the selection.
+addEventListener("mousedown", (event) => {
+  if (!event.target.matches("pre")) return;
+  event.preventDefault();
+  event.target.focus();
+  getSelection().selectAllChildren(event.target);
+});
 // A proxy's policy may admit this script, but not its requests.
 addEventListener("securitypolicyviolation", ({ effectiveDirective, disposition }) => {
   if (effectiveDirective === "connect-src" && disposition === "enforce") location.reload();
