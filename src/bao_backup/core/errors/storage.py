@@ -35,7 +35,7 @@ class ObjectLockedError(StorageDeniedError):
     """An object lock, a hold or a retention policy protects the object from changes."""
 
     reason = "ObjectLocked"
-    default_hint = "wait until the object's retention period ends; if it has a legal hold, remove that"
+    default_hint = "wait until the object's retention period ends, or until its legal hold is lifted"
 
     #: When the lock expires, if the store reported it.
     until: datetime | None = None

@@ -17,6 +17,7 @@ from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import (
     AttestationName,
+    display_id,
     parse_attestation_key,
     parse_attestation_keys,
     plain_key,
@@ -117,7 +118,7 @@ def execute_plan(  # noqa: PLR0913 - what the caller has read already is optiona
             elif error is None:
                 dropped.append(backup.key)
             else:
-                failed.append(f"{backup.key}: {error.why}")
+                failed.append(_describe_failure(backup.key, error))
                 on_failure(error)
     if dropped:
         folder = dropped[0].rpartition("/")[0]
@@ -127,6 +128,13 @@ def execute_plan(  # noqa: PLR0913 - what the caller has read already is optiona
         dropped=tuple(dropped),
         failed=tuple(failed),
     )
+
+
+def _describe_failure(key: str, error: BaoBackupError) -> str:
+    """Say why a backup was not deleted. A hold without a known end fails every run, until a pin covers it."""
+    if isinstance(error, ObjectLockedError):
+        return f"{key}: {error.why}; to keep it on purpose, run bao-backup pin {display_id(key)}"
+    return f"{key}: {error.why}"
 
 
 def _next_batches(pending: Iterator[StoredBackup], size: int, *, large: bool) -> list[list[StoredBackup]]:
