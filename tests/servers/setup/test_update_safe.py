@@ -83,6 +83,11 @@ def test_update_safe_writes_nothing_to_a_current_safe_and_ignores_the_shells_ser
     assert (update(site).stdout, contents(tmp_path)) == ("", before)
 
 
+def test_update_safe_names_the_missing_encryption_after_the_host_stopped_encrypting(site):
+    edit(site, lambda spec: spec["backup"]["target"].pop("encryption"))
+    assert "encryption.recipients" in update(site, code=1).stderr
+
+
 def change_several_files(site):
     """Extend the retention, rename the receiver, add a CA, and append a note to the safe's README."""
     edit(site, lambda spec: spec["backup"]["retention"].update(keepMonthly=84))

@@ -144,7 +144,9 @@ roll-back also erases the safe's own login if it was created after the backup.
 If a server still has its data, do not restore: see "Most servers are gone" in the manual.
 
 If this is a rehearsal, first isolate the new servers from production and its databases. Otherwise, they
-rotate production's passwords. In a rehearsal, also skip any `pin` command and "A lost host".
+rotate production's passwords. Then work in a copy of this folder: put the new servers' addresses into its
+`restore.yaml` in place of production's, and repeat "Start here" there, with those addresses in `SERVERS`.
+In a rehearsal, also skip step 1, any `pin` command and "A lost host".
 
 1. Keep the old servers off. The restore prints a warning to remind you. Also stop any automatic unsealer.
 2. Prepare new servers with empty data folders and the server version that the backup was taken from. Upgrade

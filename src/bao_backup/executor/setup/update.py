@@ -85,6 +85,10 @@ def read_own_recipient(safe: Path, host: HostFiles) -> str:
         why = f"{safe} has no {layout.SAFE_IDENTITY}"
         raise ConfigurationError(UPDATE_ACTION, why, hint="give --safe the folder of this set-up's safe")
     recipient = read_recipient(safe / layout.SAFE_IDENTITY)
+    if not host.target.recipients:
+        why = f"the target in {host.file} has no encryption, and a safe only serves encrypted backups"
+        hint = f"add {recipient}, the safe's key, to spec.backup.target.encryption.recipients"
+        raise ConfigurationError(UPDATE_ACTION, why, hint=hint)
     if recipient not in host.target.recipients:
         why = f"the first key of its {layout.SAFE_IDENTITY}, {recipient}, is no recipient of {host.file}"
         hint = (
