@@ -108,11 +108,12 @@ def discard(  # noqa: PLR0913 - what the caller has read already
     kind = AttestationKind.DISCARDED
     attestation = encode_attestation(kind, key, receipt.sha256 if receipt else "", predicate, signing_key)
     objects = {**entry.objects, attestation_key("", kind, predicate.time): attestation.decode()}
+    entry = replace(entry, objects=objects, last=_is_last(store, key, backups))
     if checked is not None:
         store.delete(key)
         check_deleted(store, key)
     try:
-        write_history_entries(store, [replace(entry, objects=objects)], predicate.time, evidence_days)
+        write_history_entries(store, [entry], predicate.time, evidence_days)
     except StorageError as error:
         if receipt is not None and not isinstance(error, StorageFullError):
             why = f"the snapshot is deleted, but recording that failed, so its receipt remains: {error.why}"
@@ -125,3 +126,9 @@ def discard(  # noqa: PLR0913 - what the caller has read already
     for companion_key in sorted(set(backup.attestations) - releases):
         with suppress(ObjectLockedError):  # without its backup it counts for nothing, and a prune deletes it
             delete_mark(store, companion_key)
+
+
+def _is_last(store: Store, key: str, backups: Sequence[StoredBackup]) -> bool:
+    """Whether `key` is the only one of `backups` that is left. The command may have deleted the others."""
+    others = (receipt_key(other.key) if other.lost else other.key for other in backups if other.key != key)
+    return not any(head_if_exists(store, other) for other in others)
