@@ -186,6 +186,11 @@ def count_during(minutes, query, count):
     return [(f"{minute}m", f"count({query})", {"{}": count} if count else {}) for minute in minutes]
 
 
+def of_discovered_pod(name):
+    """Return the labels that the usual scrape job for annotated pods adds."""
+    return f'{of_pod(name)}, node="node-{name}", pod_template_hash="hash-{name}"'
+
+
 def interruptions(bad):
     """Return the managers' phases for each way to miss data. The cause lasts 110 minutes in each."""
     before, rest = (70, bad), (20, GOOD)
@@ -195,8 +200,8 @@ def interruptions(bad):
         "a long outage": {MACHINE: [before, (35, None), (5, bad), rest]},
         "every other scrape fails": {MACHINE: [*[(1, bad), (1, None)] * 55, rest]},
         "a new pod": {
-            of_pod("a"): [before, (60, None)],
-            of_pod("b"): [(85, None), (1, STARTING), (24, bad), rest],
+            of_discovered_pod("a"): [before, (60, None)],
+            of_discovered_pod("b"): [(85, None), (1, STARTING), (24, bad), rest],
         },
         "a new leader": {
             of_pod("a"): [before, (60, STANDBY)],
@@ -331,8 +336,8 @@ def test_the_alert_of_a_sealed_restore_outlasts_its_counter_and_a_new_pod(end):
     repaired = after_restore(0, replace(BACKED_UP, last_backup_time=START + 2 * HOUR))
     last = repaired if end == "a backup" else after_restore(0, ended=None)
     managers = {
-        of_pod("a"): [(5, after_restore(0, ended=None)), (70, after_restore(1)), (45, None)],
-        of_pod("b"): [(80, None), (30, after_restore(0)), (10, last)],
+        of_discovered_pod("a"): [(5, after_restore(0, ended=None)), (70, after_restore(1)), (45, None)],
+        of_discovered_pod("b"): [(80, None), (30, after_restore(0)), (10, last)],
     }
     alert = 'ALERTS{alertname="BaoRestoreNeedsSomebody"}'
     expect(

@@ -56,8 +56,8 @@ their own: the schedule or `spec.backup.objectives` decides when a backup is ove
 - **An alert lasts until the manager reports that its finding is gone.** It outlasts failed scrapes and
   restarts. After two days without data, only `BaoBackupManagerDown` remains.
 - **When a warning becomes critical, both alerts fire**, and they end together.
-- **Alerts keep the labels of the scrape**, except `pod` and `instance` on Kubernetes, which change with
-  each new pod.
+- **Alerts keep the labels of the scrape**, except those that change with a new pod on Kubernetes: `pod`,
+  `instance`, `node` and `pod_template_hash`.
 """
 
 

@@ -9,16 +9,22 @@
 groups:
   - name: bao-backup
     rules:
-      # What the managers report now. On Kubernetes, `instance` and `pod` change with each new pod or leader.
+      # What the managers report now. On Kubernetes, the dropped labels change with a new pod or leader.
       - record: bao_backup:cluster:reported
-        expr: max without (instance, pod) (openbao_backup_health{pod!=""}) or openbao_backup_health{pod=""}
+        expr: >-
+          max without (instance, pod, node, pod_template_hash) (openbao_backup_health{pod!=""})
+          or openbao_backup_health{pod=""}
       - record: bao_backup:finding:reported
-        expr: max without (instance, pod) (openbao_backup_finding{pod!=""}) or openbao_backup_finding{pod=""}
+        expr: >-
+          max without (instance, pod, node, pod_template_hash) (openbao_backup_finding{pod!=""})
+          or openbao_backup_finding{pod=""}
       - record: bao_backup:manager:reporting
         expr: >-
-          max without (instance, pod) (openbao_backup_manager_ready{pod!=""} unless openbao_backup_manager_leading == 0)
+          max without (instance, pod, node, pod_template_hash)
+          (openbao_backup_manager_ready{pod!=""} unless openbao_backup_manager_leading == 0)
           or openbao_backup_manager_ready{pod=""}
-          or 0 * max without (instance, pod) (last_over_time(openbao_backup_manager_ready{pod!=""}[2d]))
+          or 0 * max without (instance, pod, node, pod_template_hash)
+          (last_over_time(openbao_backup_manager_ready{pod!=""}[2d]))
           or 0 * last_over_time(openbao_backup_manager_ready{pod=""}[2d])
 
       # Clusters whose findings may be incomplete: nobody reports them, or their document cannot be read.
@@ -44,7 +50,7 @@ groups:
       - record: bao_backup:finding:reason
         expr: >-
           topk without (reason) (1,
-          max without (instance, pod) (timestamp(openbao_backup_failure_reason{pod!=""}))
+          max without (instance, pod, node, pod_template_hash) (timestamp(openbao_backup_failure_reason{pod!=""}))
           or timestamp(openbao_backup_failure_reason{pod=""}))
           or ignoring (reason)
           (bao_backup:finding:reason and ignoring (code, subject, reason) bao_backup:cluster:unknown)
@@ -57,18 +63,18 @@ groups:
       # An overdue cluster keeps its last success, so that BaoBackupTooOld never turns into BaoBackupMissing.
       - record: bao_backup:cluster:last_success
         expr: >-
-          max without (instance, pod) (openbao_backup_last_success_timestamp{pod!=""})
+          max without (instance, pod, node, pod_template_hash) (openbao_backup_last_success_timestamp{pod!=""})
           or openbao_backup_last_success_timestamp{pod=""}
           or (bao_backup:cluster:last_success
           and ignoring (code, severity, subject) bao_backup:finding:open{code="BackupOverdue"})
       - record: bao_backup:manager_finding:open
         expr: >-
-          max without (instance, pod) (openbao_backup_manager_finding{pod!=""})
+          max without (instance, pod, node, pod_template_hash) (openbao_backup_manager_finding{pod!=""})
           or openbao_backup_manager_finding{pod=""}
           or (bao_backup:manager_finding:open and ignoring (code, severity, subject) bao_backup:manager:reporting == 0)
       - record: bao_backup:restore:action_needed
         expr: >-
-          max without (instance, pod) (openbao_restore_action_needed_timestamp_seconds
+          max without (instance, pod, node, pod_template_hash) (openbao_restore_action_needed_timestamp_seconds
           unless openbao_backup_last_success_timestamp > openbao_restore_action_needed_timestamp_seconds)
           or (bao_backup:restore:action_needed and bao_backup:cluster:unknown)
 
@@ -261,11 +267,12 @@ groups:
         # The counters also catch a restore whose document is deleted at once.
         expr: >-
           bao_backup:restore:action_needed
-          or max without (instance, pod)
+          or max without (instance, pod, node, pod_template_hash)
           (increase(openbao_restore_unknown_total[1h]) + increase(openbao_restore_sealed_total[1h])) > 0
         labels: {severity: critical}
         annotations:
           summary: "A restore into {{ $labels.namespace }}/{{ $labels.name }} needs manual action."
           description: >-
-            The server is sealed, or the outcome of the restore is unknown. The restore's status says what to do. The alert
-            lasts an hour, and then until a backup has succeeded or the `OpenBaoRestore` is deleted.
+            The server is sealed or would stay sealed after a restart, or the outcome of the restore is unknown. The
+            restore's status says what to do. The alert lasts an hour, and then until a backup has succeeded or the
+            `OpenBaoRestore` is deleted.

@@ -44,7 +44,7 @@ class RestoreMetrics(NamedTuple):
     sealed: int
     #: The duration of the last successful restore.
     last_duration: timedelta | None = None
-    #: When the last restore ended that left the server sealed, or has an unknown outcome.
+    #: When the last restore ended that counts as sealed, or has an unknown outcome.
     action_needed_at: datetime | None = None
 
 
@@ -218,7 +218,7 @@ COUNTERS: dict[str, tuple[str, Callable[[ClusterMetrics], int | None]]] = {
         lambda cluster: cluster.restores.unknown if cluster.restores else None,
     ),
     "openbao_restore_sealed_total": (
-        "Restores after which the server is sealed, and must be unsealed.",
+        "Restores after which the server is sealed, or would stay sealed after a restart.",
         lambda cluster: cluster.restores.sealed if cluster.restores else None,
     ),
 }

@@ -148,6 +148,7 @@ ENDS: list[tuple[RestorePhase, str, RestoreCounts]] = [
     (RestorePhase.FAILED, "RestoreFailed", RestoreCounts(failed=1)),
     (RestorePhase.FAILED, "RestoreUnknown", RestoreCounts(failed=1, unknown=1)),
     (RestorePhase.FAILED, "RestoreSealed", RestoreCounts(failed=1, sealed=1)),
+    (RestorePhase.FAILED, "SealKeyRetired", RestoreCounts(failed=1, sealed=1)),
 ]
 
 

@@ -6,11 +6,12 @@ from datetime import datetime, timedelta
 
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, ClusterKey
 from bao_backup.core.documents.restore import FINAL_PHASES, RestorePhase, RestoreStatus
-from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
+from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError, SealKeyRetiredError
 from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, UNSEAL_REASON
 from bao_backup.core.run.outcome import Result
 
-_ACTION_REASONS = frozenset({RestoreUnknownError.reason, RestoreSealedError.reason, UNSEAL_REASON})
+_SEALED_REASONS = frozenset({RestoreSealedError.reason, SealKeyRetiredError.reason})
+_ACTION_REASONS = _SEALED_REASONS | {RestoreUnknownError.reason, UNSEAL_REASON}
 
 
 @dataclass(slots=True)
@@ -40,7 +41,7 @@ class RestoreCounts:
     #: All failures, including those whose outcome is unknown and those that left the server sealed.
     failed: int = 0
     unknown: int = 0
-    #: Failures that left the server sealed, and restores that initialised a server which awaits unsealing.
+    #: Restores after which the server awaits unsealing, or would stay sealed after a restart.
     sealed: int = 0
 
     def record(self, previous_phase: RestorePhase, status: RestoreStatus) -> None:
@@ -54,7 +55,7 @@ class RestoreCounts:
         condition = status.condition("RestoreComplete")
         if condition is not None and condition.reason == RestoreUnknownError.reason:
             self.unknown += 1
-        if condition is not None and condition.reason == RestoreSealedError.reason:
+        if condition is not None and condition.reason in _SEALED_REASONS:
             self.sealed += 1
         action = status.condition(ACTION_REQUIRED)
         if action is not None and action.reason == UNSEAL_REASON:
@@ -76,7 +77,7 @@ def last_restore_durations(restores: Iterable[CachedRestore]) -> dict[ClusterKey
 
 
 def last_action_needed_times(restores: Iterable[CachedRestore]) -> dict[ClusterKey, datetime]:
-    """Return the end of each cluster's last restore that left the server sealed, or its outcome unknown."""
+    """Return the end of each cluster's last restore that counts as `sealed` or `unknown`."""
     latest: dict[ClusterKey, datetime] = {}
     for restore in restores:
         status = restore.read_status()
