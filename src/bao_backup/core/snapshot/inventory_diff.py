@@ -3,7 +3,7 @@
 An entry is *lasting* if it stays until a user deletes it, and *transient* if it expires or is tidied.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace
@@ -17,6 +17,7 @@ from bao_backup.core.snapshot.mount_kinds import (
     KV2,
     MOUNT_KINDS,
     NAMES,
+    OTHER_KIND,
     PKI,
     TRANSIENT,
     VALUES,
@@ -32,6 +33,16 @@ DEFAULT_DROP_PERCENT = 50
 MIN_LOST_ENTRIES = 10
 #: A peak expires after this long without a further loss.
 PEAK_TTL = timedelta(days=30)
+#: The sizes of a KV 2 engine without secrets, by its number of entries, as seen on Vault 1.19 and on OpenBao
+#: 2.6 and 2.7. It has `upgrading`, may have `config` and `salt`, and has two large entries for an encryption
+#: key. Vault writes those two on first use.
+_EMPTY_KV2_SIZES = {
+    1: range(143, 148),
+    2: range(271, 285),
+    3: range(1500, 1920),
+    4: range(1630, 2080),
+    5: range(1790, 2220),
+}
 _OTHER_ENGINE = MountKind("KV 1 or another engine", "secrets, keys or roles")
 _OTHER_AUTH_METHOD = MountKind("auth method", "roles or users")
 _NAMESPACE = MountKind("namespace", "mounts and policies")
@@ -188,12 +199,19 @@ def count_lasting_entries(inventory: Inventory) -> int:
 
 
 def count_engine_entries(inventory: Inventory) -> int:
-    """Count the lasting entries of all secrets engines. Without parts, a namespace counts as one engine."""
-    return sum(
-        area.entries
-        for name, area in _lasting_areas(inventory).items()
-        if name.split("/")[-2] == "logical" or (inventory.parts is None and _is_namespace(name))
-    )
+    """Count the lasting entries of all secrets engines, except KV 2 engines without secrets.
+
+    Without parts, a namespace counts as one engine.
+    """
+    areas = _lasting_areas(inventory)
+    kinds = inventory.kinds or {}
+
+    def is_counted(name: str) -> bool:
+        if _is_namespace(name):
+            return inventory.parts is None
+        return name.split("/")[-2] == "logical" and not _is_empty_kv2(name, kinds.get(name), areas)
+
+    return sum(areas[name].entries for name in filter(is_counted, areas))
 
 
 def is_loss(change: AreaChange, percent: int) -> bool:
@@ -250,9 +268,25 @@ def _is_namespace(name: str) -> bool:
     return name.startswith("namespaces/") and name.count("/") == 1
 
 
+def _is_empty_kv2(name: str, kind: str | None, areas: Mapping[str, Area]) -> bool:
+    """Whether the engine `name` is KV 2, and holds only its own bookkeeping."""
+    if kind is not None:
+        return kind == KV2 and areas.keys().isdisjoint({f"{name}/{NAMES}", f"{name}/{VALUES}"})
+    # Receipts up to 0.10.0 give an empty KV 2 engine no kind, so only its size tells it from KV 1.
+    engine = areas[name]
+    namespace_prefix = name.rpartition("logical/")[0]
+    size = engine.size - engine.entries * len(namespace_prefix)
+    return size in _EMPTY_KV2_SIZES.get(engine.entries, ())
+
+
 def _with_kinds(changes: Iterable[AreaChange], *inventories: Inventory) -> tuple[AreaChange, ...]:
     """Fill in the mount kind of each change. Later inventories take precedence."""
-    kinds = {name: kind for inventory in inventories for name, kind in (inventory.kinds or {}).items()}
+    kinds = {
+        name: kind
+        for inventory in inventories
+        for name, kind in (inventory.kinds or {}).items()
+        if kind != OTHER_KIND
+    }
     return tuple(replace(change, kind=kinds.get(change.name, "")) for change in changes)
 
 

@@ -20,6 +20,8 @@ CUBBYHOLE = "cubbyhole"
 PKI = "pki"
 APPROLE = "approle"
 DYNAMIC = "dynamic"
+#: KV 1, or any other secrets engine that is not recognised. Receipts up to 0.10.0 give those no kind.
+OTHER_KIND = "other"
 
 
 class MountKind(NamedTuple):
@@ -44,10 +46,11 @@ MOUNT_KINDS = {
     "aws": MountKind("AWS auth method", "roles", "access list entries"),
 }
 
-#: Each match is a folder whose entries are counted together. KV 2 keeps all below a UUID, a cubbyhole has a
-#: folder for each token, and tokens with a chosen id get a digest.
+#: Each match is a folder whose entries are counted together. KV 2 keeps all below a UUID, and has the key
+#: `upgrading` even without secrets. A cubbyhole has a folder for each token, and tokens with a chosen id get
+#: a digest.
 _ENGINE_FOLDER_PATTERN = re.compile(
-    rb"%b/(?:(?P<values>versions/)|(?P<names>metadata/)|(?P<kv2>[^/]+/)?)"
+    rb"%b/(?:(?P<values>versions/)|(?P<names>metadata/)|(?P<upgrading>upgrading$)|(?P<kv2>[^/]+/)?)"
     rb"|(?P<cubbyhole>[0-9A-Za-z]{24}/)|(?P<digest>[0-9a-f]{40,64}/)"
     rb"|(?P<pki>(?:certs|revoked|acme|cert-metadata|(?:unified-)?delta-wal|unified-revocation"
     rb"|cross-revocation-queue)/)"
@@ -122,7 +125,7 @@ class MountKeys:
                     self._random_folders += 1
             if group is None:  # a key directly in the folder of KV 2
                 return "", b""
-            if group in (KV2, "digest"):
+            if group in (KV2, "upgrading", "digest"):
                 group = ""
             return group, key[: folder.end()]
         path = key[start:].decode("latin-1")
@@ -138,21 +141,24 @@ class MountKeys:
 
     @property
     def kind(self) -> str:
-        """The guessed kind: a key of `MOUNT_KINDS`, or empty. Only `find_cubbyhole` detects a cubbyhole."""
+        """The guessed kind: a key of `MOUNT_KINDS`, or `OTHER_KIND`. Empty for an unknown auth method.
+
+        Only `find_cubbyhole` detects a cubbyhole.
+        """
         seen = self._seen
         if self._is_auth:
             if seen & {":approle", "role_id"}:
                 return APPROLE
             return "aws" if seen & {":aws", _AWS_MARKER_KEY} else ""
         candidates = {
-            KV2: bool(seen & {":values", ":names"}),
+            KV2: bool(seen & {":values", ":names", ":upgrading"}),
             PKI: _PKI_MARKER_KEY in seen,
             "identity": seen >= _IDENTITY_NAMES,
             "ssh": {"salt", "roles"} <= seen <= _SSH_NAMES,
             DYNAMIC: {":dynamic", "config"} <= seen <= _DYNAMIC_NAMES,
             "transit": {"policy", "archive"} <= seen <= _TRANSIT_NAMES,
         }
-        return next((kind for kind, matches in candidates.items() if matches), "")
+        return next((kind for kind, matches in candidates.items() if matches), OTHER_KIND)
 
     def may_be_cubbyhole(self, token_count: int) -> bool:
         """Whether the mount looks like a cubbyhole, which has one folder for each token that uses it.
