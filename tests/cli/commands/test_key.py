@@ -66,7 +66,7 @@ def test_with_trusted_keys_latest_skips_a_newer_unsigned_backup_with_a_warning(
     answer = command("show", "latest")
     assert f"key             {key}" in answer.out
     assert "signed by       the trusted key " in answer.out
-    assert f"warning: skipped the backup {unsigned}: the backup is not signed" in answer.err
+    assert f"warning: {unsigned} is newer, but was skipped: the backup is not signed" in answer.err
 
 
 @pytest.mark.usefixtures("server")
@@ -93,7 +93,7 @@ def test_with_the_trusted_key_option_an_unsigned_backup_is_not_latest(
     pem = world.folder / "secrets" / "signing" / "signing.pub"
     assert public in pem.read_text()
     answer = command("show", "latest", "--trusted-key", str(pem))
-    assert (answer.code, answer.out) == (5, "")
+    assert (answer.code, answer.out) == (6, "")
     assert command("show", "latest").code == 0
 
 

@@ -427,7 +427,7 @@ def test_if_the_primary_is_corrupt_and_has_no_receipt_only_a_signed_copy_is_used
     assert STANDS_IN in command("inspect", "latest").err
     for file in (world.folder / "far").rglob("*.taken-*"):
         file.unlink()
-    assert command("inspect", "latest").code == 5
+    assert command("inspect", "latest").code == 6
 
 
 @pytest.fixture

@@ -42,12 +42,13 @@ from bao_backup.core.errors.storage import (
     StorageDeniedError,
     StorageError,
 )
-from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
+from bao_backup.core.errors.verification import ReceiptVersionError, UntrustedBackupError, VerificationError
 from bao_backup.core.formatting import format_count, format_names
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.catalog.latest_checks import describe_missing_data, find_fork
-from bao_backup.flows.storage.read import Readable, read_receipt
+from bao_backup.flows.catalog.trust_check import TrustCheck
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import Readable
 from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.ports import Reporter
 
@@ -55,6 +56,8 @@ LATEST = "latest"
 OLDEST = "oldest"
 RANDOM = "random"
 _MOVED_HINT = "if the backup was moved here, use its key in this folder: {}"
+#: The errors that concern one receipt, and not the whole store.
+_RECEIPT_ERRORS = (VerificationError, ObjectNotFoundError, ObjectArchivedError, StorageDeniedError)
 
 #: How many objects are listed. A shared bucket may hold millions.
 _MAX_LISTED_OBJECTS = 2000
@@ -69,6 +72,7 @@ def find_backup(
     key: str,
     trusted: Sequence[PublicKey],
     reporter: Reporter,
+    now: datetime,
 ) -> StoredBackup:
     """Find the backup that `key` names, as `core.catalog.name_matching.find_backups` does.
 
@@ -80,17 +84,19 @@ def find_backup(
         backups: the backups of one cluster, newest first.
         key: an ID, a key, another name of a backup, or one of these keywords.
         trusted: if not empty, only a backup that one of these keys signed is good.
-        reporter: receives a warning for each backup that is skipped.
+        reporter: receives the warnings about skipped backups.
+        now: the current time.
 
     Raises:
         ObjectNotFoundError: no backup matches.
         ConfigurationError: several backups match.
+        UntrustedBackupError: for a keyword, no trusted key fits. For "latest", they may also be outdated.
     """
     is_keyword = key in {LATEST, OLDEST, RANDOM}
     if moment := parse_instant(key):  # it may come from a table
         backups = with_real_times(store, backups, Selection(until=moment))
     matches = (
-        _select_by_keyword(store, backups, key, trusted, reporter)
+        _select_by_keyword(store, backups, key, trusted, reporter, now)
         if is_keyword
         else find_backups(backups, key)
     )
@@ -138,20 +144,29 @@ def require_single_match(matches: Sequence[StoredBackup], doing: str) -> StoredB
 
 
 def read_candidate_receipts(
-    store: Readable, backups: Iterable[StoredBackup], warn: Callable[[str], None]
+    store: Readable, backups: Iterable[StoredBackup], trust: TrustCheck, warn: Callable[[str], None]
 ) -> Iterator[tuple[StoredBackup, Receipt | BaoBackupError]]:
-    """Yield the candidates for "latest", each with its receipt or the error from reading it.
+    """Yield the candidates for "latest", each with its trusted receipt or the error from reading it.
 
     Backups that were moved here from another path prefix come last, since they may belong to another cluster
-    of the same name. `warn` is called once if moved backups are passed over, and for each moved backup that
-    is yielded.
+    of the same name. `warn` is called once if moved backups are passed over, and for each trusted moved
+    backup that is yielded.
     """
+    candidates = list(backups)
+
+    def verified(backup: StoredBackup, receipt: Receipt) -> Receipt | BaoBackupError:
+        try:
+            trust.verify(store, backup, receipt, candidates)
+        except _RECEIPT_ERRORS as error:
+            return error
+        return receipt
+
     moved: list[tuple[StoredBackup, Receipt]] = []
     warned = False
-    for backup in backups:
+    for backup in candidates:
         try:
-            receipt = read_receipt(store, backup.key)
-        except (VerificationError, ObjectNotFoundError, ObjectArchivedError, StorageDeniedError) as error:
+            receipt = trust.read_receipt(store, backup.key)
+        except _RECEIPT_ERRORS as error:
             yield backup, error
             continue
         if receipt.moved:
@@ -160,28 +175,23 @@ def read_candidate_receipts(
         if moved and not warned:
             warned = True
             warn(describe_moved(moved[0][1], chosen=False))
-        yield backup, receipt
+        yield backup, verified(backup, receipt)
     for backup, receipt in moved:
-        warn(describe_moved(receipt, chosen=True))
-        yield backup, receipt
+        result = verified(backup, receipt)
+        if result is receipt:
+            warn(describe_moved(receipt, chosen=True))
+        yield backup, result
 
 
-def require_valid_receipt(
-    store: Readable, result: Receipt | BaoBackupError, trusted: Sequence[PublicKey]
-) -> Receipt:
-    """Return the receipt that `read_candidate_receipts` yielded, or raise the error that it yielded.
-
-    With `trusted` keys, also verify the signature. Raises like `verify_receipt_signature` then.
-    """
+def require_valid_receipt(result: Receipt | BaoBackupError) -> Receipt:
+    """Return the receipt that `read_candidate_receipts` yielded, or raise the error that it yielded."""
     if isinstance(result, BaoBackupError):
         raise result
-    if trusted:
-        verify_receipt_signature(store, result, trusted)
     return result
 
 
 def complete_key(
-    store: Readable, prefix: str, key: str, trusted: Sequence[PublicKey], reporter: Reporter
+    store: Readable, prefix: str, key: str, trusted: Sequence[PublicKey], context: RunContext
 ) -> str:
     """Resolve the user's name for a backup, such as "5c7ad90e" or "PREFIX/5c7ad90e", to a full key.
 
@@ -196,14 +206,16 @@ def complete_key(
             _raise_if_moved(store, prefix, key)
         return key
     text = name if folder == prefix else key
+    reporter = context.reporter
+    now = context.clock.now()
     if folder == prefix and not name.endswith(BACKUP_SUFFIXES):
         backups = build_catalog(store.list(prefix), prefix)
-        return find_backup_or_foreign(store, prefix, backups, text, trusted, reporter).key
+        return find_backup_or_foreign(store, prefix, backups, text, trusted, reporter, now).key
     foreign = find_foreign_object(store, prefix, text)
     if foreign is None and folder == prefix:
         with suppress(StorageDeniedError):  # reading the key reports what is missing
             backups = build_catalog(store.list(prefix), prefix)
-            return find_backup(store, prefix, backups, text, trusted, reporter).key
+            return find_backup(store, prefix, backups, text, trusted, reporter, now).key
     return foreign.key if foreign else key
 
 
@@ -243,6 +255,7 @@ def find_backup_or_foreign(
     key: str,
     trusted: Sequence[PublicKey],
     reporter: Reporter,
+    now: datetime,
 ) -> StoredBackup:
     """Find a backup like `find_backup`, or else another tool's snapshot. For read-only commands."""
     # An object with exactly this name wins over a backup whose ID only starts with it.
@@ -250,7 +263,7 @@ def find_backup_or_foreign(
     if is_id_prefix(key) or not find_backups(backups, key):
         foreign = find_foreign_object(store, prefix, key)
     if foreign is None:
-        return find_backup(store, prefix, backups, key, trusted, reporter)
+        return find_backup(store, prefix, backups, key, trusted, reporter, now)
     return StoredBackup(
         key=foreign.key, taken=foreign.modified, size=foreign.size, modified=foreign.modified, proven=False
     )
@@ -282,10 +295,10 @@ def find_newest(
     """
     rejections: list[str] = []
     for backup, result in read_candidate_receipts(
-        store, latest_candidates(backups, now), lambda _warning: None
+        store, latest_candidates(backups, now), TrustCheck(trusted), lambda _warning: None
     ):
         try:
-            receipt = require_valid_receipt(store, result, trusted)
+            receipt = require_valid_receipt(result)
         except ReceiptVersionError:
             raise
         except ObjectArchivedError:
@@ -305,6 +318,7 @@ def _select_by_keyword(
     keyword: str,
     trusted: Sequence[PublicKey],
     reporter: Reporter,
+    now: datetime,
 ) -> tuple[StoredBackup, ...]:
     """Select the "latest", "oldest" or a "random" good backup. The tuple is empty if there is none."""
     good = list(good_backups(backups))
@@ -316,9 +330,13 @@ def _select_by_keyword(
         good.reverse()
     elif keyword == RANDOM:
         random.shuffle(good)
+
+    def warn(warning: str) -> None:
+        reporter.report(f"warning: {warning}")
+
     if keyword != LATEST:
-        return _first_trusted(store, good, trusted, reporter) if trusted else tuple(good[:1])
-    selected = _select_latest(store, good, trusted, reporter)
+        return _first_trusted(store, good, trusted, warn) if trusted else tuple(good[:1])
+    selected = _select_latest(store, good, trusted, warn, now)
     for chosen in selected:
         fork = find_fork(store, chosen, backups)
         for warning in (
@@ -327,43 +345,63 @@ def _select_by_keyword(
             fork.warning if fork else "",
         ):
             if warning:
-                reporter.report(f"warning: {warning}")
+                warn(warning)
     return selected
 
 
 def _select_latest(
-    store: Readable, good: Iterable[StoredBackup], trusted: Sequence[PublicKey], reporter: Reporter
+    store: Readable,
+    good: Iterable[StoredBackup],
+    trusted: Sequence[PublicKey],
+    warn: Callable[[str], None],
+    now: datetime,
 ) -> tuple[StoredBackup, ...]:
     """Return a tuple with the newest trusted backup among `good`, or an empty tuple.
 
     A backup that was moved here from another folder is the last resort. Without trusted keys, a backup with
     an unreadable receipt qualifies too: the command that reads it reports the problem.
     """
-    for backup, result in read_candidate_receipts(
-        store, good, lambda warning: reporter.report(f"warning: {warning}")
-    ):
-        try:
-            if trusted:
-                require_valid_receipt(store, result, trusted)
-        except VerificationError as error:
-            reporter.report(f"warning: skipped the backup {backup.key}: {error.why}")
-        else:
+    trust = TrustCheck(trusted)
+    for backup, result in read_candidate_receipts(store, good, trust, warn):
+        if not trusted:
             return (backup,)
+        try:
+            receipt = require_valid_receipt(result)
+        except VerificationError as error:
+            _warn_of_invalid_receipt(backup, error, warn)
+        else:
+            trust.confirm(backup, receipt, warn, latest_at=now)
+            return (backup,)
+    trust.raise_if_skipped()
     return ()
 
 
 def _first_trusted(
-    store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], reporter: Reporter
+    store: Readable,
+    backups: Sequence[StoredBackup],
+    trusted: Sequence[PublicKey],
+    warn: Callable[[str], None],
 ) -> tuple[StoredBackup, ...]:
     """Return a tuple with the first backup that a trusted key signed, or an empty tuple."""
+    trust = TrustCheck(trusted)
     for backup in backups:
         try:
-            verify_receipt_signature(store, read_receipt(store, backup.key), trusted)
+            receipt = trust.read_receipt(store, backup.key)
+            trust.verify(store, backup, receipt, backups)
         except VerificationError as error:
-            reporter.report(f"warning: skipped the backup {backup.key}: {error.why}")
+            _warn_of_invalid_receipt(backup, error, warn)
         else:
+            trust.confirm(backup, receipt, warn, latest_at=None)
             return (backup,)
+    trust.raise_if_skipped()
     return ()
+
+
+def _warn_of_invalid_receipt(
+    backup: StoredBackup, error: VerificationError, warn: Callable[[str], None]
+) -> None:
+    if not isinstance(error, UntrustedBackupError):  # `TrustCheck` reports all of those at once
+        warn(f"skipped the backup {backup.key}: {error.why}")
 
 
 def backups_by_folder(store: Readable, prefix: str) -> dict[str, tuple[StoredBackup, ...]]:

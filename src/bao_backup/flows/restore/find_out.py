@@ -104,7 +104,7 @@ def find_out(
     before = None
     restore_time = context.clock.now()
     if former and safety is not None and settings.safety is not None:
-        former = complete_key(safety, settings.safety.prefix, former, (), context.reporter)
+        former = complete_key(safety, settings.safety.prefix, former, (), context)
         safety_object = safety.head(former)
         before = StoredSnapshot(safety, safety_object, context.identities)
         restore_time = read_backup_time(safety, former, safety_object.modified)

@@ -57,6 +57,7 @@ from bao_backup.flows.catalog.latest_checks import (
     find_fork,
     find_replacement,
 )
+from bao_backup.flows.catalog.trust_check import TrustCheck
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.storage.read import Readable, needs_identity, read_receipt, snapshot_chunks
@@ -391,8 +392,7 @@ class BackupSource:
         if choice.key:
             if not matches_target(choice.key, folder.prefix, folder.target):
                 raise other_store_error(choice.key, folder.prefix, folder.target)
-            reporter = self._context.reporter
-            key = complete_key(self._source, folder.prefix, choice.key, self._trusted, reporter)
+            key = complete_key(self._source, folder.prefix, choice.key, self._trusted, self._context)
             return key, self._load_receipt(key)
         return self._find_newest(folder)
 
@@ -417,7 +417,8 @@ class BackupSource:
     def _find_newest(self, location: BackupLocation) -> tuple[str, Receipt]:
         """Return the key and receipt of the newest backup that matches the settings.
 
-        Backups with a damaged or untrusted receipt are skipped with a warning.
+        Backups with a damaged or untrusted receipt are skipped with a warning. Raises like `TrustCheck` if
+        the trusted keys are outdated, or if none fits.
         """
         choice = self._settings.choice
         receipt_errors: list[BaoBackupError] = []
@@ -427,15 +428,19 @@ class BackupSource:
             doing = f"find the newest good backup below {location.prefix}/"
             raise ObjectNotFoundError(doing, "there is no backup in this folder", hint=nearby)
         newest_first = require_eligible_backups(choice, location.prefix, backups)
+        trust = TrustCheck(self._trusted)
+        latest_at = None if choice.before else self._context.clock.now()
         for backup, receipt_or_error in read_candidate_receipts(
-            self._source, newest_first, self._warnings.append
+            self._source, newest_first, trust, self._warnings.append
         ):
+            if isinstance(receipt_or_error, UntrustedBackupError):
+                continue
             try:
                 if self._trusted and isinstance(receipt_or_error, BaoBackupError):
                     # This reports the failure as a trust error.
                     receipt = require_signed_receipt(self._source, backup.key, self._trusted)
                 else:
-                    receipt = require_valid_receipt(self._source, receipt_or_error, self._trusted)
+                    receipt = require_valid_receipt(receipt_or_error)
             except ReceiptVersionError:
                 raise
             except ObjectArchivedError as error:  # do not fall back to an older backup
@@ -447,6 +452,7 @@ class BackupSource:
                 receipt_errors.append(error.detached())
                 continue
             if not taken_too_late(choice, receipt):
+                trust.confirm(backup, receipt, self._warnings.append, latest_at)
                 self._warnings += describe_skipped_newer(backup, backups, choice.before)
                 if missing_data_warning := describe_missing_data(self._source, backup, backups):
                     self._warnings.append(missing_data_warning)
@@ -458,6 +464,7 @@ class BackupSource:
             self._context.reporter.report(
                 f"{backup.key} was skipped: its run was late, and took it after the requested time"
             )
+        trust.raise_if_skipped()
         if receipt_errors:
             raise receipt_errors[0]
         raise taken_too_late_error(choice, location.prefix)

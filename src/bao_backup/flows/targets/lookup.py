@@ -31,10 +31,10 @@ from bao_backup.core.errors.verification import (
     ArchiveError,
     DecryptedDiffersError,
     ReceiptVersionError,
+    UntrustedBackupError,
     VerificationError,
 )
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.attestations.signatures import read_trusted_receipt
 from bao_backup.flows.catalog.find import LATEST, find_foreign_object, require_single_match
 from bao_backup.flows.catalog.hints import LookupHints
 from bao_backup.flows.catalog.latest_checks import (
@@ -44,6 +44,7 @@ from bao_backup.flows.catalog.latest_checks import (
     find_fork,
     find_replacement,
 )
+from bao_backup.flows.catalog.trust_check import TrustCheck
 from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.storage.read import read_fingerprint
 from bao_backup.flows.storage.real_times import with_real_times
@@ -74,6 +75,7 @@ class Lookup:
     def __init__(self, targets: TargetListings, trusted: Sequence[PublicKey], hints: LookupHints) -> None:
         self.targets = targets
         self._trusted = trusted
+        self._trust = TrustCheck(trusted)
         self._hints = hints
         self._context = targets.context
 
@@ -102,10 +104,13 @@ class Lookup:
     def find_latest(self, before: datetime | None = None, *, failover: bool = True) -> FailoverCopies | None:
         """Find the newest good backup in the authoritative targets, no later than `before` if it is given.
 
-        A backup that was moved from another folder is chosen only if there is no other.
+        A backup that was moved from another folder is chosen only if there is no other. Raises like
+        `TrustCheck` if the trusted keys are outdated, or if none fits.
         """
+        self._trust = TrustCheck(self._trusted)  # what an earlier search skipped does not count
         all_backups = _unique_backups(self.targets.wait_for(self.targets.authoritative))
-        until = self._context.clock.now() + CLOCK_TOLERANCE
+        now = self._context.clock.now()
+        until = now + CLOCK_TOLERANCE
         if before is not None:
             until = min(before, until)
         newest_moved = None
@@ -126,7 +131,10 @@ class Lookup:
         else:
             choice = newest_moved[0] if newest_moved else None
         if choice is None:
+            self._raise_if_only_untrusted(before)
             return None
+        if receipt := choice.copy.receipt:
+            self._trust.confirm(choice.original.backup, receipt, self.targets.warn, None if before else now)
         if newest_moved:
             moved_choice, moved_receipt = newest_moved
             self.targets.warn(describe_moved(moved_receipt, chosen=choice is moved_choice))
@@ -242,6 +250,7 @@ class Lookup:
         """
         backup = original.backup
         storage_error = None
+        is_untrusted = False
         fault = CopyFault(describe_fault(backup), repairable=True)
         alternatives = self._failover_copies(original, by_name=False) if failover else iter(())
         if backup.good:
@@ -251,6 +260,7 @@ class Lookup:
                 raise
             except (VerificationError, ObjectNotFoundError) as error:
                 fault = CopyFault(error.why)
+                is_untrusted = isinstance(error, UntrustedBackupError)
             except StorageError as error:
                 fault = CopyFault(error.why)
                 storage_error = error
@@ -265,7 +275,7 @@ class Lookup:
             return _Choice(original, original)  # the reader says how to thaw it
         if storage_error is not None:
             raise storage_error  # the caller did not ask for an older backup
-        if backup.good:  # `describe_skipped_newer` reports the others
+        if backup.good and not is_untrusted:  # `describe_skipped_newer` and `TrustCheck` report the others
             self.targets.warn(f"{backup.key} is newer, but was skipped: {fault.why}")
         return None
 
@@ -455,12 +465,14 @@ class Lookup:
 
         Raises like `verify_receipt_signature`.
         """
-        store = copy.target.store
+        target = copy.target
         key = copy.backup.key
         with report_long_wait(
-            self._context.reporter, lambda: f"the target {copy.target.name} to send the receipt of {key}"
+            self._context.reporter, lambda: f"the target {target.name} to send the receipt of {key}"
         ):
-            return read_trusted_receipt(store, key, self._trusted)
+            receipt = self._trust.read_receipt(target.store, key)
+            self._trust.verify(target.store, copy.backup, receipt, target.backups)
+        return receipt
 
     def _trusted_receipt_or_none(self, copy: BackupCopy) -> Receipt | None:
         with suppress(VerificationError, StorageError):
@@ -513,6 +525,18 @@ class Lookup:
         doing = f"find the backup {display_id(parse_backup_path(key))}"
         why = f"the target {name}, which its URL names, does not have it"
         raise ObjectNotFoundError(doing, why, hint=location_hint or "bao-backup list shows the backups")
+
+    def _raise_if_only_untrusted(self, before: datetime | None) -> None:
+        """Raise UntrustedBackupError if the search for "latest" failed because no trusted key fits.
+
+        The outage of the primary target is the likelier cause, so then the caller reports that.
+        """
+        skipped = self._trust.skipped
+        if not skipped or self.targets.names[0] in self.targets.errors:
+            return
+        elsewhere = self._latest_in_copy_only_targets(before)
+        unchecked = [copy for copy in elsewhere if plain_key(copy.backup.key) not in skipped]
+        self._trust.raise_if_skipped(self._describe_locations(unchecked))
 
     def _raise_if_unavailable_or_elsewhere(self, key: str, before: datetime | None) -> None:
         """Raise the error for a backup that was not found, unless the primary target can explain it alone.

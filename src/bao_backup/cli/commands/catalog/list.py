@@ -41,6 +41,7 @@ from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE
 from bao_backup.core.verify.levels import Level
 from bao_backup.executor.targets.enclosing import location_url
 from bao_backup.flows.catalog.find import LATEST, describe_nearby_folders, read_candidate_receipts
+from bao_backup.flows.catalog.trust_check import TrustCheck
 from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.retention.holds import describe_loss
 from bao_backup.flows.storage.long_wait import report_long_wait
@@ -189,7 +190,9 @@ def _apply_selection(
     if not selection.latest:
         return selection.apply(backups)
     good = good_backups(filter(selection.matches, backups), any_class=selection.kind is not None)
-    candidates = read_candidate_receipts(store, good, lambda warning: print_message(f"warning: {warning}"))
+    candidates = read_candidate_receipts(
+        store, good, TrustCheck(()), lambda warning: print_message(f"warning: {warning}")
+    )
     return [backup for backup, _ in islice(candidates, 1)]
 
 
