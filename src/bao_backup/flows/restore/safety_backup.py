@@ -172,12 +172,23 @@ class SafetyBackup:
         except InterruptedRunError, InternalError:
             raise
         except BaoBackupError as error:
-            raise SafetyBackupError(_describe_action(proposal), str(error)) from error
+            raise SafetyBackupError(
+                _describe_action(proposal), str(error), hint=self._hint_for(error)
+            ) from error
         finally:
             self.warnings += tuple(f"safety backup: {warning}" for warning in flow.warnings)
         if result.already_existed:
             raise self._second_start_error()
         self._context.reporter.report(f"the safety backup is {self.key}")
+
+    def _hint_for(self, error: BaoBackupError) -> str:
+        """Offer a fallback target before going without a safety backup, if the store is at fault."""
+        others = self._settings.other_sources
+        names = [other.name for other in others if other.fallback and other.location != self._settings.safety]
+        hint = SafetyBackupError.default_hint
+        if names and isinstance(error, StorageError):
+            return f"use the fallback target with --target-name {names[0]}; otherwise {hint}"
+        return hint
 
     def _second_start_error(self) -> RestoreUnknownError:
         why = f"another start of this run took the safety backup {self.key}, and may have sent the snapshot"
