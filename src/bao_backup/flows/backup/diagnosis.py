@@ -16,6 +16,7 @@ from bao_backup.core.errors.base import BaoBackupError, wrap_if_unexpected
 from bao_backup.core.retention.continuity import describe_loss_hold, fork_hint
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.targets.emptied import Holdings, has_recorded_deletion, summarize_holdings
+from bao_backup.flows.attestations.history import find_emptying_discard
 from bao_backup.flows.attestations.last_checks import PassedDrill, find_last_drill, find_last_verification
 from bao_backup.flows.backup.run import CompletedBackup
 from bao_backup.flows.catalog.unmanaged import describe_shared_folder, find_unmanaged_after_change
@@ -100,12 +101,14 @@ def _summarize_target(
 ) -> Holdings:
     # A target that has only the receipts left has lost its backups, too.
     present = [backup for backup in backups if not backup.lost]
+    was_empty = len(present) == 1
     holdings = summarize_holdings(
         store.location,
         settings.target.endpoint,
         settings.prefix,
         present,
-        was_empty=len(present) == 1,
+        was_empty=was_empty,
+        discarded=find_emptying_discard(store, settings.prefix, completed.listed) if was_empty else None,
         by_slot=True,
     )
     return replace(holdings, pruned=has_recorded_deletion(completed.listed or (), settings.prefix, backups))

@@ -326,7 +326,11 @@ def _record_result(
     # `repeat_due` survives a failure, because this run may have started before the problem was repaired.
     had_failed = status.last is not None and status.last.outcome != "Passed"
     status = replace(
-        status, active=None, last=last_run, repeat_due=status.repeat_due and not result.succeeded
+        status,
+        active=None,
+        last=last_run,
+        repeat_due=status.repeat_due and not result.succeeded,
+        last_verified_time=result.last_verified or status.last_verified_time,
     )
     record_warnings(context, kind.display_name, result)
     record_run_listing(context, result, status.last_backup_count)
@@ -348,9 +352,13 @@ def _record_result(
             context.update_status(last_recovery_duration=f"{seconds:.1f}s" if seconds else "")
         if result.reason != NOTHING_READ:
             return replace(status, last_success_time=result.finished)
-        # A scrub that had nothing to read is no success. In a secondary target that waits for its first copy,
-        # its schedule starts anew, so that it does not become overdue.
-        return replace(status, schedule=None) if kind.target and not result.stored else status
+        # A scrub that had nothing to read is no success. In a target that waits for its first backup, its
+        # schedule starts anew, so that it does not become overdue.
+        return (
+            status
+            if result.stored or _has_verify_objective(context, kind)
+            else replace(status, schedule=None)
+        )
     # An interrupted run says nothing about the backups, so the previous result stays valid. Likewise, a run
     # that could not read them does not clear damage that an earlier run found.
     previous = context.status.condition(kind.condition)
@@ -361,6 +369,12 @@ def _record_result(
         context.set_condition(kind.condition, "False", result.reason, result.message, since=result.finished)
     context.add_event(f"{kind.event}Failed", f"{result.reason}: {result.message}", warning=True)
     return status
+
+
+def _has_verify_objective(context: ReconcileContext, kind: MaintenanceKind) -> bool:
+    """Return whether `maxVerifyAge` sets this scrub's deadline. It applies only to the primary target."""
+    objectives = context.backup_spec.objectives if context.backup_spec else None
+    return not kind.target and objectives is not None and bool(objectives.max_verify_age)
 
 
 def _valid_until(
