@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -179,7 +179,9 @@ class SelectedBackups:
         self.check_url_matches_store(key)
         try:
             with self.target.report_slow_listing(reporter):
-                return find(self.store, self.prefix, self.backups(), key, self.trusted, reporter)
+                return find(
+                    self.store, self.prefix, self.backups(), key, self.trusted, reporter, datetime.now(UTC)
+                )
         except StorageError as error:
             if location_hint := self.describe_other_location(LATEST if key in {OLDEST, RANDOM} else key):
                 raise type(error)(error.doing, error.why, hint=f"{error.hint}; {location_hint}") from error
