@@ -112,5 +112,5 @@ def after_restore(step: Callable[[], None]) -> Iterator[None]:
 def describe_error(error: Exception) -> str:
     """Return why a step failed."""
     if isinstance(error, TimeoutError):
-        return f"no response within {STEP_TIMEOUT:g} s"
+        return str(error.strerror)
     return wrap_if_unexpected("restore", error).why

@@ -1,7 +1,7 @@
 """Executes one restore, from its settings to its result, for `bao-backup restore`."""
 
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from datetime import datetime
 from functools import partial
@@ -18,6 +18,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError, Interrupt
 from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.restore.dry_run import check_server_would_accept
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
+from bao_backup.core.restore.records import LaterRestore
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import (
@@ -29,6 +30,7 @@ from bao_backup.core.run.result import (
 from bao_backup.executor.initialize import execute_init, former_server_access
 from bao_backup.executor.next_backup import NextBackup, after_restore
 from bao_backup.executor.restore_pins import RestorePins
+from bao_backup.executor.restore_records import RestoreRecords
 from bao_backup.executor.runner import run_with_result
 from bao_backup.executor.targets.restore_source import (
     LocatedRestore,
@@ -204,7 +206,8 @@ def _restore_with_next_backup(
     Restoring older data can make the next backup smaller than the last one, which causes the finding
     InventoryDropped. So the proposal gets a warning about that, and afterwards the restore is recorded in the
     store, so that the finding can name it as the cause. That backup's retention could also delete what the
-    restore undid, which pins prevent. If `hold` is None, this is a dry run.
+    restore undid, which pins prevent. Restore records keep an OpenBaoRestore that failed from running after
+    this restore. If `hold` is None, this is a dry run.
     """
     ports = _with_store_cache(ports)
 
@@ -213,6 +216,8 @@ def _restore_with_next_backup(
 
     next_backup = NextBackup(settings.own_backups, open_store, context)
     pins = RestorePins(settings, open_store, context)
+    records = RestoreRecords(settings, open_store, context)
+    context.cancellation.wait_for(records.begin)
 
     def review(proposal: Proposal) -> Proposal:
         cancellation = context.cancellation
@@ -222,14 +227,21 @@ def _restore_with_next_backup(
 
     @contextmanager
     def restoring(hold_locks: HoldLocks, proposal: Proposal) -> Iterator[None]:
-        # The locks keep backups from starting until the pins and the record are written.
-        with hold_locks(), after_restore(next_backup.record), pins.pinning(proposal):
+        # The locks keep backups from starting until the pins and the records are written.
+        with (
+            hold_locks(),
+            after_restore(partial(records.record_success, proposal)),
+            after_restore(next_backup.record),
+            pins.pinning(proposal),
+        ):
             yield
 
     hold_for_proposal = partial(restoring, hold) if hold else None
-    outcome = _locate_and_restore(settings, context, environment, review, hold_for_proposal, ports)
+    outcome = _locate_and_restore(
+        settings, context, environment, review, hold_for_proposal, ports, records.later
+    )
     outcome = outcome._replace(result=replace(outcome.result, to_pin=tuple(pins.unpinned)))
-    return outcome.with_warnings((*pins.warnings, *next_backup.warnings))
+    return outcome.with_warnings((*pins.warnings, *next_backup.warnings, *records.warnings))
 
 
 def _with_store_cache(ports: RestorePorts) -> RestorePorts:
@@ -254,10 +266,12 @@ def _locate_and_restore(
     review: Callable[[Proposal], Proposal],
     hold: HoldForProposal | None,
     ports: RestorePorts,
+    later: Sequence[LaterRestore],
 ) -> RestoreOutcome:
     """Locate the backup, run the restore flow, and convert its result or error to an outcome.
 
     `review` shows the proposal, and returns it with all warnings. If `hold` is None, this is a dry run.
+    `later` are the restores since the document's first attempt.
     """
     started = context.clock.now()
     cancellation = context.cancellation
@@ -290,6 +304,7 @@ def _locate_and_restore(
         copies=located.copies,
         lookup_warnings=located.warnings,
         listed=located.listed,
+        later=later,
         hints=ports.hints,
     )
     try:

@@ -152,7 +152,7 @@ def test_keys_that_may_not_list_still_restore_and_warn(site):
 
 
 @pytest.mark.parametrize("changes", [{"safety": None}, {"restore": "", "accepted": None}])
-def test_commands_and_documents_without_a_safety_backup_restore_each_time(site, changes):
+def test_without_a_safety_backup_or_a_record_nothing_stops_a_second_restore(site, changes):
     for hour in (2, 2.1):
         apply(site, hour, **changes)
     assert site.cluster.submissions == 2

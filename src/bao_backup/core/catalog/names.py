@@ -50,6 +50,11 @@ _HISTORY_NAME_PATTERN = re.compile(
     r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z"
     r"-(?P<days>[1-9][0-9]{0,4})d-(?P<digest>[0-9a-f]{16})\.snap\.json"
 )
+# It has that suffix, too, so that all credentials that can read a backup can record its restore.
+_RESTORE_RECORD_NAME_PATTERN = re.compile(
+    r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z"
+    r"-(?P<id>[0-9a-f]{8})-(?P<event>[a-z]+)\.snap\.json"
+)
 # A Kubernetes name (RFC 1123), which is also safe as a part of a key.
 _OBJECT_NAME_PATTERN = re.compile(r"[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*")
 _MAX_OBJECT_NAME_LENGTH = 253
@@ -257,6 +262,48 @@ def parse_history_key(key: str, prefix: str) -> HistoryName | None:
     if match is None or (moment := _parse_timestamp(match)) is None:
         return None
     return HistoryName(prefix, moment, int(match["days"]), match["digest"])
+
+
+class RestoreEvent(StrEnum):
+    """What a restore record stands for."""
+
+    ATTEMPTED = "attempted"
+    SUCCEEDED = "succeeded"
+
+
+class RestoreRecordName(NamedTuple):
+    """The parts of a restore record's key."""
+
+    #: The cluster's folder.
+    prefix: str
+    moment: datetime
+    #: 8 hex digits, which a recreated OpenBaoRestore shares with its original.
+    id: str
+    event: RestoreEvent
+
+
+def restore_records_folder(prefix: str) -> str:
+    """Return the folder with the restore records of the cluster at `prefix`."""
+    return f"{prefix}/restores"
+
+
+def restore_record_key(name: RestoreRecordName) -> str:
+    """Build the key of a restore record."""
+    folder = restore_records_folder(name.prefix)
+    return f"{folder}/{_format_timestamp(name.moment)}-{name.id}-{name.event}.snap.json"
+
+
+def parse_restore_record_keys(
+    keys: Iterable[str], prefix: str, event: RestoreEvent
+) -> list[RestoreRecordName]:
+    """Parse the keys, and return the records of this event for the cluster at `prefix`, oldest first."""
+    folder = f"{restore_records_folder(prefix)}/"
+    matches = filter(None, (_RESTORE_RECORD_NAME_PATTERN.fullmatch(key.removeprefix(folder)) for key in keys))
+    return sorted(
+        RestoreRecordName(prefix, moment, match["id"], event)
+        for match in matches
+        if match["event"] == event and (moment := _parse_timestamp(match))
+    )
 
 
 def backup_key_of_companion(key: str) -> str | None:

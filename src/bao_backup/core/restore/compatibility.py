@@ -312,8 +312,12 @@ def compare_members(contents: Contents, members: Sequence[str] | None) -> tuple[
 
 def is_from_other_servers(servers: Sequence[Server], members: Sequence[str] | None) -> bool:
     """Whether the snapshot's `servers` and the current Raft `members` are both known, and do not overlap."""
-    addresses = {server.address for server in servers}
-    return bool(members and addresses and addresses.isdisjoint(members))
+    return are_other_members([server.address for server in servers], members)
+
+
+def are_other_members(addresses: Sequence[str], members: Sequence[str] | None) -> bool:
+    """Whether these Raft `addresses` and the current `members` are both known, and do not overlap."""
+    return bool(members and addresses and set(addresses).isdisjoint(members))
 
 
 def safety_backup_warnings(

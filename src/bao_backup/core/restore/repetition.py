@@ -1,18 +1,20 @@
-"""Recognises an OpenBaoRestore that has run before, by the IDs of its safety backups.
+"""Recognises an OpenBaoRestore that has run before, by its safety backups or its restore records.
 
 A document that is recreated, as from Git, has a new uid and no status. Only the store remembers it
 (docs/decisions/0014-restores-on-kubernetes.md).
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND, safety_backup_id
-from bao_backup.core.errors.restore import RestoreRepeatedError
+from bao_backup.core.errors.restore import RestoreRepeatedError, RestoreUnknownError
 from bao_backup.core.formatting import format_time
+from bao_backup.core.restore.compatibility import are_other_members
 from bao_backup.core.restore.proposal import Proposal
+from bao_backup.core.restore.records import LaterRestore
 from bao_backup.core.restore.settings import RestoreSettings
 
 
@@ -50,6 +52,11 @@ def read_history(
     return DocumentHistory(own.id if own else unused, own, earlier)
 
 
+def document_id(settings: RestoreSettings) -> str:
+    """Return the ID in the keys of a restore's records. It is also that of its first safety backup."""
+    return safety_backup_id(_document_identity(settings), 0)
+
+
 def _document_identity(settings: RestoreSettings) -> tuple[str, ...]:
     """Return what a recreated document has in common with the original. Stored IDs depend on it.
 
@@ -66,20 +73,36 @@ def _document_identity(settings: RestoreSettings) -> tuple[str, ...]:
     return tuple(map(str, (settings.restore, other_place, choice.key, before, *expected, settings.force)))
 
 
-def check_not_repeated(name: str, history: DocumentHistory, proposal: Proposal) -> None:
-    """Raise RestoreRepeatedError if the document `name` ran before, and the server is the backup's cluster.
+def check_not_repeated(
+    settings: RestoreSettings, history: DocumentHistory, later: Sequence[LaterRestore], proposal: Proposal
+) -> None:
+    """Raise RestoreRepeatedError if the document's work is done, and the server is the backup's cluster.
 
-    Any other cluster may be the empty one after a disaster, which the document must still fill.
+    Any other cluster may be the empty one after a disaster, which the document must still fill. `later` are
+    the restores since the document's first attempt. Those into other servers, such as rehearsals, do not
+    count. Raises RestoreUnknownError instead if that attempt was another start of the same pod.
     """
-    earlier = history.earlier
     # If another start of the pod has restored, it is the reason why the server is the backup's cluster.
-    if earlier is None or history.own or _is_other_cluster(proposal):
+    if history.own or _is_other_cluster(proposal):
         return
+    doing = f"restore {proposal.namespace}/{proposal.name}"
+    restores = [each for each in later if not are_other_members(each.servers, proposal.members)]
+    if earlier := history.earlier:
+        started, outcome = earlier.taken, f"took the safety backup {earlier.id}"
+    elif restores:
+        started, outcome = (
+            restores[0].attempted,
+            f"a restore succeeded on {format_time(restores[0].succeeded)}",
+        )
+    else:
+        return
+    if started == settings.accepted:
+        raise RestoreUnknownError(doing, f"this run was started before, and {outcome}")
     why = (
-        f"an OpenBaoRestore named {name} with the same source was started on {format_time(earlier.taken)},"
-        f" and took the safety backup {earlier.id}; repeating it would overwrite everything written since"
+        f"an OpenBaoRestore named {settings.restore} with the same source was started on"
+        f" {format_time(started)}, and {outcome}; repeating it would overwrite everything written since"
     )
-    raise RestoreRepeatedError(f"restore {proposal.namespace}/{proposal.name}", why)
+    raise RestoreRepeatedError(doing, why)
 
 
 def _is_other_cluster(proposal: Proposal) -> bool:

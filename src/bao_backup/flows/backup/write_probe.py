@@ -2,6 +2,7 @@
 
 from contextlib import suppress
 
+from bao_backup.core.catalog.names import folder_of, restore_records_folder
 from bao_backup.core.errors.storage import BackupsMissingError, ObjectExistsError, StorageError
 from bao_backup.core.storage.objects import PROBE_CONTENT, probe_keys
 from bao_backup.ports import Store
@@ -27,7 +28,8 @@ def probe_empty_folder(store: Store, prefix: str, number: int, earlier: str = ""
             store.head(earlier)
             return ""  # that saves a listing
     try:
-        if next(store.list(prefix), None) is not None:
+        # A restore that failed may have left its record in an empty folder.
+        if any(folder_of(stored.key) != restore_records_folder(prefix) for stored in store.list(prefix)):
             return ""
     except StorageError:
         return ""  # without list permission, the backup itself is the test

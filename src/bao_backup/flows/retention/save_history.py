@@ -1,11 +1,12 @@
 """Saves the receipts and attestations of pruned backups in the history, and deletes expired records."""
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 
 from bao_backup.core.attestations.history import HistoryEntry, expired_records
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.storage import StorageError, StorageFullError
+from bao_backup.core.restore.records import surplus_records
 from bao_backup.core.retention.plan import Plan
 from bao_backup.flows.attestations.history import collect_history_entry, write_history_entries
 from bao_backup.flows.storage.read import map_concurrently
@@ -77,15 +78,17 @@ class HistoryWriter:
         except StorageError as error:
             self._warn_once(error)
 
-    def delete_expired(self, folder: str, listed_keys: Iterable[str]) -> None:
-        """Delete the history records among `listed_keys` that have expired.
+    def delete_expired(self, folder: str, listed_keys: Collection[str]) -> None:
+        """Delete the history records among `listed_keys` that have expired, and surplus restore records.
 
         In case the local clock is ahead, "now" is never later than the time at which the store received its
         newest backup.
         """
         if self._plan.made is not None:
             now = min(self._plan.made, max(decision.backup.modified for decision in self._plan.decisions))
-            if expired := expired_records(listed_keys, folder, now, self._days):
+            expired = expired_records(listed_keys, folder, now, self._days)
+            expired += surplus_records(listed_keys, folder)
+            if expired:
                 with suppress(StorageError):  # the next prune tries again
                     self._store.delete_many(expired)
 

@@ -1,0 +1,75 @@
+"""Restore records: which OpenBaoRestore was attempted, and which restores have succeeded since.
+
+They let `repetition` recognise a document that left no safety backup. `docs/reference/formats.md` has the
+format.
+"""
+
+from collections.abc import Collection, Iterable
+from datetime import datetime
+from typing import Literal, NamedTuple
+
+import msgspec
+
+from bao_backup.core.bounds import decode_json
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import (
+    PRE_RESTORE_KIND,
+    RestoreEvent,
+    parse_restore_record_keys,
+    restore_record_key,
+)
+from bao_backup.core.catalog.unmanaged import is_own_folder
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.values import Value
+
+#: Readers read no more than this of a record.
+MAX_RECORD_BYTES = 64 * 1024
+#: Retention keeps this many records of each event. An age limit would disarm the record of a document that is
+#: still in Git.
+KEPT_RECORDS = 200
+
+
+class RestoreRecord(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """The body of a record. The key has its event and time."""
+
+    restore: Literal[1] = 1
+    #: The OpenBaoRestore's name. None for a restore by command.
+    document: str | None = None
+    #: The Raft addresses of the overwritten servers, if they are known.
+    servers: tuple[str, ...] = ()
+    tool: str
+
+
+class LaterRestore(NamedTuple):
+    """A restore that has succeeded since a document was first attempted."""
+
+    #: When that document was created.
+    attempted: datetime
+    succeeded: datetime
+    #: See `RestoreRecord.servers`.
+    servers: tuple[str, ...]
+
+
+def decode_restore_record(body: bytes, key: str) -> RestoreRecord:
+    """Decode the record at `key`. Raises VerificationError, also for an unknown version."""
+    try:
+        return decode_json(body, RestoreRecord)
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+        raise VerificationError(f"read {key}", f"not a restore record: {error}") from None
+
+
+def may_hold_records(backups: Iterable[StoredBackup]) -> bool:
+    """Whether a folder with these backups may get records. The OpenBao operator would count them as backups.
+
+    Safety backups prove nothing either way: after a disaster, they may be all that a new target has.
+    """
+    return is_own_folder([backup for backup in backups if backup.kind != PRE_RESTORE_KIND])
+
+
+def surplus_records(keys: Collection[str], folder: str) -> list[str]:
+    """Return the keys of the records in `folder` that retention deletes: the oldest ones of each event."""
+    return [
+        restore_record_key(name)
+        for event in RestoreEvent
+        for name in parse_restore_record_keys(keys, folder, event)[:-KEPT_RECORDS]
+    ]

@@ -1,0 +1,125 @@
+"""Restore records: their format, where they are written, and that nothing else stumbles over them."""
+
+import json
+from contextlib import nullcontext
+
+import pytest
+from msgspec.structs import replace
+from tests.fakes.store import MemoryStore
+from tests.flows.restore.site import RestoreSite, hours
+from tests.flows.site import EARLIER, PREFIX, plan_of
+
+from bao_backup.core.catalog.listing import build_cluster_catalogs
+from bao_backup.core.catalog.names import receipt_key
+from bao_backup.core.catalog.unmanaged import foreign_snapshots
+from bao_backup.core.errors.restore import RestoreRepeatedError
+from bao_backup.core.errors.storage import BackupsMissingError
+from bao_backup.core.restore.records import KEPT_RECORDS, LaterRestore
+from bao_backup.core.restore.repetition import DocumentHistory, check_not_repeated
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.flows.backup.write_probe import probe_empty_folder
+from bao_backup.flows.restore.records import RecordFolder
+from bao_backup.flows.retention.prune import execute_plan
+
+ATTEMPT = f"{PREFIX}/restores/2020-11-22T02-00-00Z-0000000a-attempted.snap.json"
+SUCCESS = f"{PREFIX}/restores/2020-11-22T03-00-00Z-0000000b-succeeded.snap.json"
+
+
+def attempt(store):
+    RecordFolder(store, PREFIX).record_attempt("0000000a", "back", hours(2))
+
+
+def succeed(store, hour=3):
+    RecordFolder(store, PREFIX).record_success("0000000b", None, ("node:8201",), hours(hour))
+
+
+def record_keys(store):
+    return [stored.key for stored in store.list(f"{PREFIX}/restores")]
+
+
+@pytest.fixture
+def site():
+    return RestoreSite()
+
+
+def test_records_have_the_documented_keys_and_fields(site):
+    attempt(site.store)
+    succeed(site.store)
+    assert record_keys(site.store) == [ATTEMPT, SUCCESS]
+    fields = json.loads(site.body(SUCCESS))
+    assert fields.pop("tool").startswith("bao-backup ")
+    assert fields == {"restore": 1, "document": None, "servers": ["node:8201"]}
+
+
+@pytest.mark.parametrize(
+    ("body", "servers"),
+    [
+        (b'{"restore": 1, "servers": ["a"], "tool": "", "new": 1}', ("a",)),
+        (b'{"restore": 2, "servers": ["a"], "tool": ""}', ()),
+        (b"\xff", ()),
+    ],
+)
+def test_an_unreadable_record_counts_with_unknown_servers(site, body, servers):
+    site.store.create(SUCCESS, body)
+    assert RecordFolder(site.store, PREFIX).restores_since(hours(2)) == [(hours(2), hours(3), servers)]
+
+
+def test_a_restore_from_a_machine_whose_clock_is_behind_counts(site):
+    attempt(site.store)
+    succeed(site.store, hour=1)
+    assert RecordFolder(site.store, PREFIX).restores_since(hours(2))
+
+
+@pytest.mark.parametrize(
+    ("servers", "cluster_id", "is_refused"),
+    [
+        ((), "memory", True),
+        (("gone:8201", "same"), "memory", True),
+        (("rehearsal:8201",), "memory", False),
+        ((), "empty", False),
+    ],
+)
+def test_only_a_restore_into_these_servers_protects_the_backups_cluster(
+    site, servers, cluster_id, is_refused
+):
+    site.cluster.cluster_id = cluster_id
+    with site.flow() as flow:
+        proposal = replace(flow.prepare(), members=("same", "new:8201"))
+    settings = site.settings(restore="back", accepted=hours(4))
+    later = [LaterRestore(hours(2), hours(3), servers)]
+    with pytest.raises(RestoreRepeatedError) if is_refused else nullcontext():
+        check_not_repeated(settings, DocumentHistory("0000000a", None, None), later, proposal)
+
+
+def test_the_folder_of_the_openbao_operator_gets_no_record(site):
+    site.store.delete(receipt_key(EARLIER))
+    attempt(site.store)
+    succeed(site.store)
+    assert record_keys(site.store) == []
+
+
+def test_a_record_in_an_empty_folder_does_not_hide_that_its_backups_are_gone():
+    store = MemoryStore()
+    attempt(store)
+    assert record_keys(store) == [ATTEMPT]
+    with pytest.raises(BackupsMissingError):
+        probe_empty_folder(store, PREFIX, 1, EARLIER)
+
+
+def test_records_are_neither_backups_nor_foreign_snapshots(site):
+    before = build_cluster_catalogs(site.store.list(""), "")
+    attempt(site.store)
+    succeed(site.store)
+    assert build_cluster_catalogs(site.store.list(""), "") == before
+    assert list(foreign_snapshots(site.store.list(""))) == []
+
+
+def test_a_prune_keeps_the_newest_records_of_each_event(site):
+    attempt(site.store)
+    for hour in range(3, 4 + KEPT_RECORDS):
+        succeed(site.store, hour)
+    before = record_keys(site.store)
+    site.backup(f"{PREFIX}/2020-11-22T01-30-00Z-00000009.snap")
+    plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now())
+    assert execute_plan(site.store, plan).dropped == (EARLIER,)
+    assert set(before) - set(record_keys(site.store)) == {SUCCESS}
