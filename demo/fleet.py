@@ -57,6 +57,7 @@ def cluster(place: str, schedule: str = "0 2 * * *", /, failures: int = 0, **sta
         last_failure_reason="NoLeader",
         last_failure_message="no node leads: all 3 are sealed",
         scrub=MaintenanceStatus(last_success_time=good.slot - DAY),
+        last_verified_time=good.slot - DAY,
         restore_test=MaintenanceStatus(last_success_time=good.slot - 4 * DAY),
         last_recovery_duration=f"{20 + 3 * len(place)}s",
     )

@@ -13,8 +13,15 @@ from tests.harness import client
 from tests.managers.conftest import server, site  # noqa: F401 - fixtures
 from tests.managers.serving import command, run_command, serving
 
+from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.maintenance import DrillServer, RestoreTestSpec
-from bao_backup.core.documents.status import TARGET_LISTED, Condition, WaitingSlot
+from bao_backup.core.documents.status import (
+    TARGET_LISTED,
+    Condition,
+    MaintenanceStatus,
+    TargetStatus,
+    WaitingSlot,
+)
 from bao_backup.core.documents.target import SecretName
 from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.health.fleet import Delivery
@@ -50,6 +57,7 @@ def test_the_fleet_page_sorts_the_worst_cluster_first_and_filters_and_paginates(
         for query, expected in {
             "state=critical": ["z/z"],
             "q=overdue+Z": ["z/z"],
+            "q=are+SEALED": ["z/z"],
             "q=a/104&state=healthy": ["a/104"],
             "state=warning": [],
             "page=99": second,
@@ -128,6 +136,7 @@ def test_a_cluster_without_a_backup_keeps_the_headline_from_being_green(conditio
     assert "1 of 2 clusters" in fleet
     assert f'class="verdict {state}"' in own
     assert "bao-backup restore" not in own
+    assert re.findall(r'class="meter (\w+)"', fleet) == ["waiting", "healthy"]
 
 
 @pytest.mark.parametrize(
@@ -158,6 +167,34 @@ def test_the_restore_command_of_an_encrypted_backup_names_an_identity(
     command_text, explanation = re.search(r"<pre[^>]*>(.*)</pre>(.*)", page, re.DOTALL).groups()
     assert shlex.split(html.unescape(command_text))[-len(ending) :] == ending
     assert (f"<code>{named}</code>" in explanation) is bool(named)
+
+
+def test_the_page_of_serve_names_the_address_for_which_the_shells_login_is_used() -> None:
+    with showing([cluster("a/b")]) as (_, health):
+        fleet = health.fleet()
+    (shown,) = fleet.clusters
+    document = shown.read_document()
+    spec = replace(
+        document.spec, connection=ConnectionSpec(addresses=("https://one:8200", "https://two:8200"))
+    )
+    fleet = fleet._replace(clusters=(shown._replace(read_document=lambda: replace(document, spec=spec)),))
+    handler = StatusPage(lambda: fleet, lambda _: (), (), secrets="/secrets", any_host=True)
+    page = handler(Request("GET", "/cluster", "namespace=a&name=b")).body.decode()
+    assert "<code>export BAO_ADDR=https://one:8200</code>" in page
+
+
+def test_a_scrub_that_read_nothing_is_not_shown_as_a_verification() -> None:
+    """That holds for the primary target, and for a secondary one."""
+    passed, read = NOW - timedelta(days=3), NOW - timedelta(days=9)
+    scrub = MaintenanceStatus(last_success_time=passed)
+    offsite = TargetStatus(name="offsite", scrub=replace(scrub, last_verified_time=read))
+    known = cluster("a/b")
+    status = replace(known.status, scrub=scrub, last_verified_time=None, secondary_targets=(offsite,))
+    with showing([known._replace(status=status)]) as (url, _):
+        page = get(f"{url}cluster?namespace=a&name=b")
+    primary, secondary = re.findall(r'data-name="Last verification">(.*?)</td>', page, re.DOTALL)
+    assert "<time" not in primary
+    assert f"{read:%Y-%m-%d}" in secondary
 
 
 def test_the_fleet_page_shows_the_cause_of_each_finding() -> None:

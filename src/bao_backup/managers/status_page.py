@@ -13,6 +13,7 @@ from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.events import EventTable
 from bao_backup.core import shell
 from bao_backup.core.catalog.names import is_encrypted
+from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
 from bao_backup.managers.http import Request, Response, is_loopback
@@ -119,10 +120,12 @@ class StatusPage:
         # The OpenBao operator's CRD of restores takes only a key.
         backup_options = ("--key", key) if key and on_kubernetes else ("--latest",)
         words = ("bao-backup", "restore", *self._restore_options, "--cluster", cluster.full_name)
-        command = shell.join((*words, *backup_options))
-        if not is_encrypted(key):
-            return RestoreCommand(command, on_kubernetes)
         document = cluster.read_document()
+        command = RestoreCommand(
+            shell.join((*words, *backup_options)), on_kubernetes, set_address=_set_address_command(document)
+        )
+        if not is_encrypted(key):
+            return command
         spec = document.spec.backup if document else None
         secret = spec.drills.identity_secret if spec and spec.drills else ""
         if on_kubernetes:
@@ -130,9 +133,17 @@ class StatusPage:
         else:
             option, identity, placeholder = "--identity", f"{self._secrets}/{secret}", "FILE"
         if not secret:
-            return RestoreCommand(f"{command} {option} {placeholder}", on_kubernetes, encrypted=True)
-        command += f" {option} {shell.quote(identity)}"
-        return RestoreCommand(command, on_kubernetes, encrypted=True, identity=identity)
+            return command._replace(text=f"{command.text} {option} {placeholder}", encrypted=True)
+        text = f"{command.text} {option} {shell.quote(identity)}"
+        return command._replace(text=text, encrypted=True, identity=identity)
+
+
+def _set_address_command(document: OpenBaoCluster | None) -> str | None:
+    """Return the command that sets `BAO_ADDR` to the document's first address, or None if it has none."""
+    connection = document.spec.connection if document else None
+    if connection is None or not connection.addresses:
+        return None
+    return f"export BAO_ADDR={shell.quote(connection.addresses[0])}"
 
 
 def read_stored_events(database_file: Path, cluster: ClusterHealth) -> list[Event]:

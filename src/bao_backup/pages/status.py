@@ -12,7 +12,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.formatting import format_count, humanize_duration
 from bao_backup.core.health.finding import Code, Finding
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
-from bao_backup.core.health.objectives import last_drill, last_verification
+from bao_backup.core.health.objectives import last_drill
 from bao_backup.core.health.remedies import describe_cause
 from bao_backup.core.health.state import summarize_state, target_states
 from bao_backup.core.schedule.duration import parse_duration
@@ -57,12 +57,14 @@ class RestoreCommand(NamedTuple):
     encrypted: bool = False
     #: The Secret or folder with the drills' identity, if the command uses it instead of a placeholder.
     identity: str | None = None
+    #: The shell command that sets `BAO_ADDR` to one of the document's addresses, if it has any.
+    set_address: str | None = None
 
 
 class Filter(NamedTuple):
     """Which rows of the fleet to show."""
 
-    #: Words that must all occur in a cluster's name, or in the codes of its findings.
+    #: Words that must all occur in a cluster's name, or in the codes and messages of its findings.
     text: str = ""
     #: One of `STATES`. Empty: all.
     state: str = ""
@@ -176,7 +178,7 @@ class _ClusterView(NamedTuple):
             link="cluster?" + query,
             state=_display_state(cluster, fleet),
             deadline_percent=percent_elapsed(deadline.start, fleet.at, deadline.end) if deadline else 0,
-            verified=last_verification(cluster.status),
+            verified=cluster.status.last_verified_time,
             drilled=drilled,
             recovery=recovery,
             waits_for=waits_for,
@@ -230,8 +232,8 @@ def _display_state(cluster: ClusterHealth, fleet: Fleet) -> str:
 
 
 def _search_text(cluster: ClusterHealth) -> str:
-    codes = " ".join([finding.code for finding in cluster.findings]) if cluster.findings else ""
-    return f"{cluster.namespace}/{cluster.name} {codes}".casefold()
+    findings = " ".join([f"{finding.code}: {finding.message_without_remedy}" for finding in cluster.findings])
+    return f"{cluster.namespace}/{cluster.name} {findings}".casefold()
 
 
 def _contains_all(text: str, terms: Sequence[str]) -> bool:

@@ -130,6 +130,7 @@ UPKEEP = MaintenanceStatus(
         name="scrub-prod", finished_at=MOMENT, outcome="Passed", key=KEY, digest="sha256:00"
     ),
     last_success_time=MOMENT,
+    last_verified_time=MOMENT,
     last_scheduled_at=MOMENT,
     last_backup_count=2,
     schedule=ObservedSchedule(expression="@daily", time_zone="UTC", since=MOMENT),

@@ -6,7 +6,6 @@ from tests.core.health.test_cluster import codes
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, World
 from tests.core.verify.test_scrub import NOW, backup
 
-from bao_backup.core.documents.status import MaintenanceStatus
 from bao_backup.core.reconcile.backup.observed import Run, RunState
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.verify.scrub import NOTHING_READ, ScrubPolicy, VerifyObjective, plan_scrub
@@ -38,13 +37,21 @@ def test_passing_scrubs_that_read_no_backup_do_not_satisfy_max_verify_age(result
     assert codes(world) == []
 
 
-def test_with_an_older_releases_status_max_verify_age_counts_from_the_last_scrub():
-    """Such a status has only the end time of the last scrub, and must not raise a false alarm."""
-    world = World(schedule="@yearly", scrub={"schedule": "@yearly"}, objectives=OBJECTIVES)
-    world.status = replace(
-        world.status, first_seen=MIDNIGHT - 99 * DAY, scrub=MaintenanceStatus(last_success_time=MIDNIGHT)
-    )
-    assert (codes(world, MIDNIGHT + 7 * DAY), codes(world, MIDNIGHT + 8 * DAY)) == ([], ["ScrubOverdue"])
+def test_the_scrubs_of_a_new_cluster_are_neither_a_verification_nor_overdue():
+    world = World(schedule="@yearly", scrub={"schedule": "@daily"})
+    world.settle()
+    scrub_daily(world, range(1, 5), reason=NOTHING_READ)
+    assert codes(world) == []
+    assert (world.status.last_verified_time, world.status.scrub.last_success_time) == (None, None)
+    assert world.status.condition("BackupsVerified").status == "Unknown"
+
+
+@pytest.mark.parametrize("verified", [None, MIDNIGHT], ids=["never", "earlier"])
+def test_a_scrub_with_no_backup_due_does_not_advance_the_last_verification(verified):
+    world = World(schedule="@yearly", scrub={"schedule": "@daily"})
+    world.settle()
+    scrub_daily(world, [1, 2], stored=1, last_verified=verified)
+    assert (world.status.last_verified_time, world.status.scrub.last_verified_time) == (verified, verified)
 
 
 @pytest.mark.parametrize("ahead", [0, 99])

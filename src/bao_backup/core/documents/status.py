@@ -194,6 +194,8 @@ class MaintenanceStatus(Value, frozen=True, kw_only=True):
     active: ActiveMaintenance | None = None
     last: FinishedMaintenance | None = None
     last_success_time: Moment | None = None
+    #: For a scrub: when a backup in its target last passed a verification. A scrub may pass with none due.
+    last_verified_time: Moment | None = None
     #: The last slot for which a run was started.
     last_scheduled_at: Moment | None = None
     #: `successfulBackups` when the last run was started.

@@ -17,6 +17,7 @@ class ClusterSummary(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     cluster: str
     backup: Moment | None
+    #: The last verification of a stored backup, whoever ran it.
     scrub: Moment | None
     drill: Moment | None
 
@@ -65,7 +66,7 @@ def build_summary(clusters: Iterable[ClusterHealth], period: str, now: datetime)
         ClusterSummary(
             cluster=f"{cluster.namespace}/{cluster.name}",
             backup=cluster.status.last_backup_time,
-            scrub=cluster.status.scrub.last_success_time if cluster.status.scrub else None,
+            scrub=cluster.status.last_verified_time,
             drill=cluster.status.restore_test.last_success_time if cluster.status.restore_test else None,
         )
         for cluster in clusters

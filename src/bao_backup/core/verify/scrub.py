@@ -10,7 +10,7 @@ from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS
 from bao_backup.core.values import Value
 
 DEFAULT_SCRUB_INTERVAL_DAYS = 30
-#: The reason reported when an objective requires a verification, but the scrub finds no backup to read.
+#: The reason reported when the target is empty, or an objective requires a verification that is impossible.
 NOTHING_READ = "NothingToRead"
 #: A backup is due this long before its interval ends, so that a daily scrub meets the interval.
 _DUE_MARGIN = timedelta(days=1)

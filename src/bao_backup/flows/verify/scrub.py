@@ -40,7 +40,7 @@ class ScrubOutcome(Value, frozen=True, kw_only=True, omit_defaults=False):
     archived: tuple[str, ...] = ()
     #: When a backup last passed a verification, in this scrub or before it. None if none is known.
     last_verified: datetime | None = None
-    #: Whether an objective required a verification, and no backup could be read.
+    #: Whether the target is empty, or an objective required a verification and no backup could be read.
     nothing_to_read: bool = False
     #: How many backups the cluster has in this target.
     stored: int = 0
@@ -84,7 +84,7 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
         overdue=max(plan.overdue - postponed_but_read, 0),
         archived=tuple(backup.key for backup in archived),
         last_verified=plan.last_verified,
-        nothing_to_read=plan.at_least_one and not results,
+        nothing_to_read=(plan.at_least_one or not plan.stored) and not results,
         stored=plan.stored,
     )
 
