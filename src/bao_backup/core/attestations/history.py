@@ -1,7 +1,7 @@
 """The history: copies of deleted receipts and attestations, so that `report` can cover pruned backups.
 
 A record makes no claim of its own. It holds the objects byte for byte, with their signatures, so pruning
-needs no signing key. Only `report` reads it. `docs/reference/formats.md` has the format.
+needs no signing key. `docs/reference/formats.md` has the format.
 """
 
 from collections.abc import Iterable, Iterator
@@ -36,6 +36,8 @@ class HistoryEntry(Value, frozen=True, kw_only=True, omit_defaults=False):
     lost: bool = False
     #: False: the backup stayed, and only these objects were deleted.
     deleted: bool = True
+    #: Whether `discard` left the folder without any backup.
+    last: bool = False
     #: The objects' contents, by the suffix after the backup's key: ".json" is the receipt.
     objects: dict[str, str]
 

@@ -21,5 +21,5 @@ class TargetListing(Value, frozen=True, kw_only=True):
     place: str
     #: None: the target has no good backup.
     newest: LastGoodBackup | None = None
-    #: Whether it has no backup at all, good or not.
+    #: Whether it has no backup at all, good or not, and `discard` did not delete the last one.
     is_empty: bool = False

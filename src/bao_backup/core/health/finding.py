@@ -129,7 +129,7 @@ CODES = {
         "restore anything else that is missing, then run bao-backup accept",
     ),
     Code.ENCRYPTION_STOPPED: CodeFacts(
-        _WARNING, "turn encryption back on; if intended, this clears in 30 days"
+        _WARNING, "if intended, this clears in 30 days; otherwise turn encryption back on"
     ),
     Code.SUSPENDED: CodeFacts(_WARNING, "remove spec.backup.suspend or spec.paused to resume"),
     Code.KEYS_NOT_PROVEN: CodeFacts(

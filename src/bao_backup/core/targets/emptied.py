@@ -32,6 +32,8 @@ class Holdings(Value, frozen=True, kw_only=True):
     newest: Moment | None = None
     #: Whether a prune or `discard` deleted backups after the oldest remaining one was stored.
     pruned: bool = False
+    #: If the target was empty: when `discard` deleted its last backup. None if the history does not say so.
+    discarded: Moment | None = None
 
 
 class KnownHoldings(Value, frozen=True, kw_only=True):
@@ -51,9 +53,14 @@ class KnownHoldings(Value, frozen=True, kw_only=True):
         return f"{target_name} held backups up to {format_time(self.newest)}, and all of them are gone"
 
 
+def primary_loss_time(holdings: Sequence[KnownHoldings]) -> datetime | None:
+    """Return when the primary target was found to have lost its earlier backups, or None if it has them."""
+    return next((entry.lost_at for entry in holdings if not entry.target), None)
+
+
 def is_primary_emptied(holdings: Sequence[KnownHoldings]) -> bool:
     """Whether the primary target has lost its earlier backups."""
-    return any(entry.lost_at and not entry.target for entry in holdings)
+    return primary_loss_time(holdings) is not None
 
 
 def with_primary_emptied(holdings: Sequence[KnownHoldings], now: datetime) -> tuple[KnownHoldings, ...]:
@@ -71,6 +78,7 @@ def summarize_holdings(
     backups: Sequence[StoredBackup],
     *,
     was_empty: bool,
+    discarded: datetime | None = None,
     by_slot: bool = False,
 ) -> Holdings:
     """Summarize a target's listing as the times of its oldest and its newest backup.
@@ -85,6 +93,7 @@ def summarize_holdings(
     return Holdings(
         folder=_checksum(f"{location}/{prefix}") + _checksum(endpoint),
         was_empty=was_empty,
+        discarded=discarded,
         oldest=min((*stored_times, *slots), default=None),
         newest=max(stored_times, default=None),
     )
@@ -112,8 +121,8 @@ def update_known_holdings(
 ) -> tuple[KnownHoldings, ...]:
     """Return the `saved` holdings of all targets, with the entry of `target` updated from a run's listing.
 
-    If all previously known backups are gone and the run found the target empty, the entry gets `lost_at`. It
-    stays so until an earlier backup is back, or `LOSS_ALERT_PERIOD` has passed.
+    If all previously known backups are missing and the run found the target empty, the entry gets `lost_at`.
+    It stays so until an earlier backup is back, or `LOSS_ALERT_PERIOD` has passed.
 
     If the previous run failed (`after_failure`), the target need not be empty for that: a user may have
     recreated the folder and taken a manual backup in the meantime. That does not apply if the history
@@ -130,9 +139,7 @@ def update_known_holdings(
         if observed.newest
         else None
     )
-    if previous is not None and (
-        observed.was_empty or observed.oldest is None or observed.oldest > previous.newest
-    ):
+    if previous is not None and _are_missing(previous, observed):
         was_recreated = after_failure and not observed.pruned
         if previous.lost_at is None and (observed.was_empty or was_recreated):
             updated = replace(previous, lost_at=now.replace(microsecond=0))
@@ -142,3 +149,10 @@ def update_known_holdings(
     if updated:
         entries.append(updated)
     return tuple(sorted(entries, key=lambda entry: entry.target))
+
+
+def _are_missing(previous: KnownHoldings, observed: Holdings) -> bool:
+    """Whether all the known backups are gone, and it was not `discard` that deleted the last of them."""
+    if observed.discarded is not None and observed.discarded >= previous.newest:
+        return False
+    return observed.was_empty or observed.oldest is None or observed.oldest > previous.newest

@@ -20,10 +20,12 @@ from bao_backup.core.catalog.names import (
     attestation_key,
     history_key,
     parse_attestation_keys,
+    parse_history_key,
     receipt_key,
 )
 from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES
 from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError, StorageError
+from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.retention.policy import EVIDENCE_DAYS
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.storage.read import Readable, read_small
@@ -106,6 +108,27 @@ def read_history_record(store: Readable, name: HistoryName) -> HistoryRecord:
     """Read one record. Raises VerificationError and StorageError."""
     body = read_small(store, history_key(name), MAX_HISTORY_RECORD_BYTES)
     return decode_record(body, name)
+
+
+def find_emptying_discard(
+    store: Readable, prefix: str, listed: Iterable[Stored] | None = None
+) -> datetime | None:
+    """Return when `discard` deleted the folder's last backup, if the newest history record says so.
+
+    `listed` is the folder's listing, if the caller has one. An unreadable history gives None, so that the
+    empty folder is reported as a loss.
+    """
+    with suppress(StorageError, VerificationError):
+        objects = listed or store.list(f"{prefix}/history")
+        records = {
+            name: stored.modified for stored in objects if (name := parse_history_key(stored.key, prefix))
+        }
+        newest = max(records.values(), default=None)
+        # A store's times may be whole seconds, which several records share.
+        for name, modified in records.items():
+            if modified == newest and any(entry.last for entry in read_history_record(store, name).backups):
+                return modified
+    return None
 
 
 class HistoryEntryStore:

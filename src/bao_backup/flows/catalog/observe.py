@@ -9,6 +9,7 @@ from bao_backup.core.catalog.last_good import LastGoodBackup, TargetListing
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.health.targets import ObservedTarget
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.flows.attestations.history import find_emptying_discard
 from bao_backup.flows.catalog.find import find_newest
 from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.storage.read import read_receipt
@@ -29,10 +30,13 @@ def list_newest(
     store: Store, settings: RunSettings, trusted: Sequence[PublicKey], now: datetime
 ) -> TargetListing:
     """Find the newest good backup in `store`, the target of these settings. Raises like `find_newest`."""
-    backups = build_catalog(store.list(settings.prefix), settings.prefix)
+    objects = list(store.list(settings.prefix))
+    backups = build_catalog(objects, settings.prefix)
     backup, _ = find_newest(store, backups, trusted, now)
     if backup is None:
-        is_empty = all(stored.lost for stored in backups)
+        is_empty = all(stored.lost for stored in backups) and not (
+            find_emptying_discard(store, settings.prefix, objects)
+        )
         return TargetListing(place=settings.target.canonical_place, is_empty=is_empty)
     receipt = read_receipt(store, backup.key)
     newest = LastGoodBackup(

@@ -152,6 +152,19 @@ def test_a_listing_reports_missing_backups_only_if_the_unmoved_target_is_empty(t
     assert (("BackupsMissing", "", "warning") in findings(world)) == is_missing
 
 
+@pytest.mark.parametrize(("lost_at", "stays"), [("02:30", False), ("03:30", True)])
+def test_a_loss_of_all_backups_keeps_only_an_earlier_scrub_failure_open(lost_at, stays):
+    """The backup that failed before the loss may be on an unmounted disk."""
+    world = backed_up(scrub={"schedule": "0 3,4 * * *"})
+    world.until(at("03:00"))
+    end_task(world, "ObjectNotFound", stored=1, damaged=1)
+    lost = KnownHoldings(folder="a", newest=at("02:00"), lost_at=at(lost_at))
+    world.status = replace(world.status, holdings=(lost,))
+    world.until(at("04:00"))
+    end_task(world, stored=1)
+    assert (("ScrubFailed", "", "warning") in findings(world)) == stays
+
+
 def test_a_move_does_not_end_an_overdue_backup():
     world = backed_up()
     world.now += 3 * DAY

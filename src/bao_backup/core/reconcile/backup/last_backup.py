@@ -37,7 +37,9 @@ def record_run_listing(context: ReconcileContext, result: Result, backup_count: 
     """
     backup = context.backup_spec
     if backup and result.listing and backup_count == context.status.successful_backups:
-        context.status = with_listing(context.status, result.listing, backup, context.now)
+        context.status = with_listing(
+            context.status, result.listing, backup, min(result.finished, context.now)
+        )
 
 
 def with_listing(

@@ -17,7 +17,7 @@ from bao_backup.core.reconcile.backup.conditions import has_hold
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.maintenance_kinds import MaintenanceKind, list_maintenance_kinds
 from bao_backup.core.run.outcome import DAMAGED_OR_LOST_REASONS, Result, may_have_missed_damage
-from bao_backup.core.targets.emptied import is_primary_emptied
+from bao_backup.core.targets.emptied import primary_loss_time
 
 
 def retry_maintenance_after_backup(context: ReconcileContext, attempt: Attempt, result: Result) -> None:
@@ -89,9 +89,16 @@ def _is_repaired(
 
 
 def _reads_emptied_primary(context: ReconcileContext, kind: MaintenanceKind) -> bool:
-    """Return whether the kind scrubs or copies a primary target that has lost its earlier backups."""
+    """Return whether the kind scrubs or copies a primary target that lost its backups after the kind failed.
+
+    The damaged backup may then be on an unmounted disk. A later failure is about what the target has now.
+    """
     reads_primary = kind.task is Task.COPY or (kind.task is Task.SCRUB and not kind.target)
-    return reads_primary and is_primary_emptied(context.status.holdings)
+    lost_at = primary_loss_time(context.status.holdings)
+    failure = context.status.condition(kind.condition)
+    if lost_at is None or failure is None:
+        return False
+    return reads_primary and failure.last_transition_time < lost_at
 
 
 def _has_passed_since_failure(context: ReconcileContext, kind: MaintenanceKind, result: Result) -> bool:
