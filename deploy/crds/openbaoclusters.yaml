@@ -116,6 +116,23 @@ spec:
                         + '' ''))'
                       message: expected one time zone, but the schedule specifies a different one
                       fieldPath: .timeZone
+                    - rule: has(self.target.encryption) || !(has(self.encryption) && has(self.encryption.recipients)
+                        && self.encryption.recipients.size() > 0)
+                      message: 'expected encryption inside the target, as target.encryption: beside it,
+                        it encrypts nothing'
+                      fieldPath: .encryption
+                    - rule: has(self.target.encryption) || !(has(self.copy) && has(self.copy.encryption)
+                        && has(self.copy.encryption.recipients) && self.copy.encryption.recipients.size()
+                        > 0)
+                      message: 'expected encryption inside the target, as target.encryption: beside it,
+                        it encrypts nothing'
+                      fieldPath: .copy
+                    - rule: has(self.target.encryption) || !(has(self.secondaryTargets) && self.secondaryTargets.exists(each,
+                        has(each.encryption) && has(each.encryption.recipients) && each.encryption.recipients.size()
+                        > 0))
+                      message: 'expected encryption inside the target, as target.encryption: beside it,
+                        it encrypts nothing'
+                      fieldPath: .secondaryTargets
                   properties:
                     schedule:
                       type: string
@@ -1637,6 +1654,17 @@ spec:
                                 && !self.matches(r'^[^1-9]*$'))
                               message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s,
                                 ms)
+                        encryption:
+                          description: 'Has no effect here: use target.encryption.'
+                          type: object
+                          nullable: true
+                          properties:
+                            recipients:
+                              description: Refused, unless the primary target encrypts.
+                              type: array
+                              nullable: true
+                              items:
+                                type: string
                     secondaryTargets:
                       type: array
                       maxItems: 4
@@ -2361,6 +2389,17 @@ spec:
                                         message: 'expected a Kubernetes name: lower-case letters, digits,
                                           - and .'
                                     default: ''
+                          encryption:
+                            description: 'Has no effect here: use target.encryption.'
+                            type: object
+                            nullable: true
+                            properties:
+                              recipients:
+                                description: Refused, unless the primary target encrypts.
+                                type: array
+                                nullable: true
+                                items:
+                                  type: string
                       description: Additional targets. Each gets a verified copy of every backup.
                     scrub:
                       description: Read stored backups back on a schedule, and verify them.
@@ -2903,6 +2942,17 @@ spec:
                       type: string
                       maxLength: 1024
                       description: 'Container image for runs. Default: the manager''s image.'
+                    encryption:
+                      description: 'Has no effect here: use target.encryption.'
+                      type: object
+                      nullable: true
+                      properties:
+                        recipients:
+                          description: Refused, unless the primary target encrypts.
+                          type: array
+                          nullable: true
+                          items:
+                            type: string
                 connection:
                   description: How to reach servers that no operator manages.
                   type: object
@@ -3538,6 +3588,10 @@ spec:
                           type: string
                           format: date-time
                           pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        lastVerifiedTime:
+                          type: string
+                          format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                         lastScheduledAt:
                           type: string
                           format: date-time
@@ -3599,6 +3653,10 @@ spec:
                             digest:
                               type: string
                         lastSuccessTime:
+                          type: string
+                          format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        lastVerifiedTime:
                           type: string
                           format: date-time
                           pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
@@ -3666,6 +3724,10 @@ spec:
                           type: string
                           format: date-time
                           pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        lastVerifiedTime:
+                          type: string
+                          format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                         lastScheduledAt:
                           type: string
                           format: date-time
@@ -3727,6 +3789,10 @@ spec:
                             digest:
                               type: string
                         lastSuccessTime:
+                          type: string
+                          format: date-time
+                          pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                        lastVerifiedTime:
                           type: string
                           format: date-time
                           pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
@@ -3804,6 +3870,10 @@ spec:
                                 type: string
                                 format: date-time
                                 pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                              lastVerifiedTime:
+                                type: string
+                                format: date-time
+                                pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                               lastScheduledAt:
                                 type: string
                                 format: date-time
@@ -3869,6 +3939,10 @@ spec:
                                 type: string
                                 format: date-time
                                 pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                              lastVerifiedTime:
+                                type: string
+                                format: date-time
+                                pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                               lastScheduledAt:
                                 type: string
                                 format: date-time
@@ -3931,6 +4005,10 @@ spec:
                                   digest:
                                     type: string
                               lastSuccessTime:
+                                type: string
+                                format: date-time
+                                pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                              lastVerifiedTime:
                                 type: string
                                 format: date-time
                                 pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$

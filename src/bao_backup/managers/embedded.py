@@ -249,7 +249,9 @@ class LocalManager:
         changes = self._files.poll_changes()
         if changes is None:
             return
-        changed = self.runtime.apply_documents(changes.contents, changes.errors, changes.locate)
+        changed = self.runtime.apply_documents(
+            changes.contents, changes.errors, changes.locate, changes.unparsed
+        )
         errors = self.runtime.documents.file_problems
         if not self.runtime.documents.entries:
             message = f"{NO_DOCUMENTS} in {self._files.path}: no backup is scheduled"

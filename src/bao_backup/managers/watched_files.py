@@ -1,11 +1,13 @@
 """Polls the document files, and reloads them when they change."""
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
 from bao_backup.adapters.documents import STANDARD_INPUT, Document, document_files, read_documents
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
+from bao_backup.user_input import MAX_DOCUMENT_BYTES, read_text
 
 #: A file's ctime, size and inode. The ctime also changes with the permissions.
 Signature = tuple[int, int, int]
@@ -18,6 +20,8 @@ class DocumentSet(NamedTuple):
     #: The problems of files that cannot be read, and of documents with a mistyped kind.
     errors: list[str]
     signatures: dict[str, Signature]
+    #: The text of the files that cannot be parsed.
+    unparsed: str
 
     @property
     def warnings(self) -> list[str]:
@@ -101,11 +105,14 @@ class WatchedFiles:
     def _read(self, files: list[Path], errors: list[str], signatures: dict[str, Signature]) -> DocumentSet:
         documents: list[Document] = []
         errors = list(errors)
+        unparsed: list[str] = []
         for file in files:
             try:
                 documents += read_documents(file)
             except ConfigurationError as error:
                 errors.append(error.message)
+                with suppress(ConfigurationError):  # `errors` has the reason
+                    unparsed.append(read_text(file, f"read {file}", limit=MAX_DOCUMENT_BYTES))
         # Like an unreadable file, a mistyped kind may hide a cluster, which must stay in effect.
         errors += [
             text
@@ -113,7 +120,7 @@ class WatchedFiles:
             if document.has_mistyped_kind
             for text in _format_warnings(document)
         ]
-        return DocumentSet(documents, errors, signatures)
+        return DocumentSet(documents, errors, signatures, "\n".join(unparsed))
 
 
 def _format_warnings(document: Document) -> list[str]:

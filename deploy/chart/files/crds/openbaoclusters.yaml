@@ -115,6 +115,22 @@ spec:
                     ''UTC'' || (has(self.timeZone) && self.schedule.contains(''TZ='' + self.timeZone + '' ''))'
                   message: expected one time zone, but the schedule specifies a different one
                   fieldPath: .timeZone
+                - rule: has(self.target.encryption) || !(has(self.encryption) && has(self.encryption.recipients)
+                    && self.encryption.recipients.size() > 0)
+                  message: 'expected encryption inside the target, as target.encryption: beside it, it encrypts
+                    nothing'
+                  fieldPath: .encryption
+                - rule: has(self.target.encryption) || !(has(self.copy) && has(self.copy.encryption) && has(self.copy.encryption.recipients)
+                    && self.copy.encryption.recipients.size() > 0)
+                  message: 'expected encryption inside the target, as target.encryption: beside it, it encrypts
+                    nothing'
+                  fieldPath: .copy
+                - rule: has(self.target.encryption) || !(has(self.secondaryTargets) && self.secondaryTargets.exists(each,
+                    has(each.encryption) && has(each.encryption.recipients) && each.encryption.recipients.size()
+                    > 0))
+                  message: 'expected encryption inside the target, as target.encryption: beside it, it encrypts
+                    nothing'
+                  fieldPath: .secondaryTargets
                 properties:
                   schedule:
                     type: string
@@ -1552,6 +1568,17 @@ spec:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
                             && !self.matches(r'^[^1-9]*$'))
                           message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
+                      encryption:
+                        description: 'Has no effect here: use target.encryption.'
+                        type: object
+                        nullable: true
+                        properties:
+                          recipients:
+                            description: Refused, unless the primary target encrypts.
+                            type: array
+                            nullable: true
+                            items:
+                              type: string
                   secondaryTargets:
                     type: array
                     maxItems: 4
@@ -2235,6 +2262,17 @@ spec:
                                   - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
                                     message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                                   default: ''
+                        encryption:
+                          description: 'Has no effect here: use target.encryption.'
+                          type: object
+                          nullable: true
+                          properties:
+                            recipients:
+                              description: Refused, unless the primary target encrypts.
+                              type: array
+                              nullable: true
+                              items:
+                                type: string
                     description: Additional targets. Each gets a verified copy of every backup.
                   scrub:
                     description: Read stored backups back on a schedule, and verify them.
@@ -2748,6 +2786,17 @@ spec:
                     type: string
                     maxLength: 1024
                     description: 'Container image for runs. Default: the manager''s image.'
+                  encryption:
+                    description: 'Has no effect here: use target.encryption.'
+                    type: object
+                    nullable: true
+                    properties:
+                      recipients:
+                        description: Refused, unless the primary target encrypts.
+                        type: array
+                        nullable: true
+                        items:
+                          type: string
               connection:
                 description: How to reach servers that no operator manages.
                 type: object
@@ -3362,6 +3411,10 @@ spec:
                         type: string
                         format: date-time
                         pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                      lastVerifiedTime:
+                        type: string
+                        format: date-time
+                        pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                       lastScheduledAt:
                         type: string
                         format: date-time
@@ -3423,6 +3476,10 @@ spec:
                           digest:
                             type: string
                       lastSuccessTime:
+                        type: string
+                        format: date-time
+                        pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                      lastVerifiedTime:
                         type: string
                         format: date-time
                         pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
@@ -3490,6 +3547,10 @@ spec:
                         type: string
                         format: date-time
                         pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                      lastVerifiedTime:
+                        type: string
+                        format: date-time
+                        pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                       lastScheduledAt:
                         type: string
                         format: date-time
@@ -3551,6 +3612,10 @@ spec:
                           digest:
                             type: string
                       lastSuccessTime:
+                        type: string
+                        format: date-time
+                        pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                      lastVerifiedTime:
                         type: string
                         format: date-time
                         pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
@@ -3628,6 +3693,10 @@ spec:
                               type: string
                               format: date-time
                               pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            lastVerifiedTime:
+                              type: string
+                              format: date-time
+                              pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                             lastScheduledAt:
                               type: string
                               format: date-time
@@ -3693,6 +3762,10 @@ spec:
                               type: string
                               format: date-time
                               pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            lastVerifiedTime:
+                              type: string
+                              format: date-time
+                              pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                             lastScheduledAt:
                               type: string
                               format: date-time
@@ -3755,6 +3828,10 @@ spec:
                                 digest:
                                   type: string
                             lastSuccessTime:
+                              type: string
+                              format: date-time
+                              pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
+                            lastVerifiedTime:
                               type: string
                               format: date-time
                               pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$

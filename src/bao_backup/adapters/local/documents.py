@@ -10,6 +10,7 @@ from bao_backup.core.documents.cluster import (
     find_encryption_problems,
     parse_cluster,
 )
+from bao_backup.core.documents.ignored import find_target_encryption, find_unparsed_encryption
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 
 #: Adds file and line to the problems of a document.
@@ -54,12 +55,14 @@ class ClusterDocuments:
         contents: Iterable[Mapping[str, Any]],
         file_problems: Iterable[str],
         locate: Locate | None = None,
+        unparsed: str = "",
     ) -> set[str]:
         """Replace all documents with `contents`, and return the uids of the clusters that changed.
 
         `file_problems` describes the configuration files that could not be read. While there are any, a
         cluster that is missing from `contents` is kept and gets these problems, because it may be defined in
-        such a file. `locate` adds the file and line to the problems of a document.
+        such a file. `locate` adds the file and line to the problems of a document. `unparsed` is the text of
+        the files that have syntax errors.
         """
         previous = self.entries
         clusters = [content for content in contents if content.get("kind") == CLUSTER_KIND]
@@ -76,6 +79,8 @@ class ClusterDocuments:
             if entry.problems and locate:
                 entry = entry._replace(problems=tuple(locate(content, entry.problems)))
             other = entries.get(uid, entry)
+            if other is not entry:  # either of two documents for one cluster may request encryption
+                entry = entry._replace(stray_encryption=(*other.stray_encryption, *entry.stray_encryption))
             if (other.namespace, other.name) != (entry.namespace, entry.name):
                 message = (
                     f"{other.namespace}/{other.name}: this document is ignored, because"
@@ -85,8 +90,12 @@ class ClusterDocuments:
             entries[uid] = entry
         if self.file_problems:
             problems = tuple(Problem("file", message) for message in self.file_problems)
-            for uid in previous.keys() - entries.keys():
-                entries[uid] = previous[uid]._replace(problems=problems)
+            kept = {uid: previous[uid] for uid in previous.keys() - entries.keys()}
+            requests = find_unparsed_encryption(unparsed, (entry.content for entry in kept.values()))
+            for uid, entry in kept.items():
+                entries[uid] = entry._replace(
+                    problems=problems, stray_encryption=requests or entry.stray_encryption
+                )
         self.entries = entries
         uids = previous.keys() | entries.keys()
         return {uid for uid in uids if previous.get(uid) != entries.get(uid)}
@@ -116,9 +125,9 @@ class ClusterDocuments:
             problems = (Problem("metadata.name", expected),)
         for uid, entry in previous.items():
             if (entry.namespace, entry.name) == (namespace, name):
-                return uid, entry._replace(
-                    problems=problems, stray_encryption=find_encryption_problems(content)
-                )
+                requests = find_target_encryption(content, "this field is in a version that was rejected")
+                stray_encryption = (*find_encryption_problems(content), *requests)
+                return uid, entry._replace(problems=problems, stray_encryption=stray_encryption)
         return f"{namespace}/{name}", ClusterEntry(namespace, name, None, None, problems)
 
     def _load_stored_entry(

@@ -114,11 +114,15 @@ class LocalRuntime:
     # --- documents -----------------------------------------------------------------------------
 
     def apply_documents(
-        self, contents: list[dict[str, Any]], file_problems: list[str], locate: Locate | None = None
+        self,
+        contents: list[dict[str, Any]],
+        file_problems: list[str],
+        locate: Locate | None = None,
+        unparsed: str = "",
     ) -> set[str]:
         """Replace the managed documents with these, and return the uids of the clusters that changed."""
         previous_uids = set(self.documents.entries)
-        self._unsaved_uids |= self.documents.replace(contents, file_problems, locate)
+        self._unsaved_uids |= self.documents.replace(contents, file_problems, locate, unparsed)
         for uid, entry in self.documents.entries.items():
             if uid in self._unsaved_uids:
                 content = json.dumps(entry.content or {}, sort_keys=True)

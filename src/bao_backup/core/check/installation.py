@@ -53,7 +53,7 @@ def evaluate_crd(crd: InstalledCrd) -> CheckLine:
         "replace it"
     )
     if any(path.endswith("backup.target.encryption") for path in crd.dropped):
-        suffix += "; a target's encryption setting is also dropped, so its backups are stored in plaintext"
+        suffix += "; a target's encryption setting is also dropped, so it cannot encrypt its backups"
     return passed_line("crd", f"{origin}; it drops {', '.join(listed_fields)}{suffix}", remedy)
 
 
@@ -145,7 +145,7 @@ def evaluate_document(observed: Observed, groups: Sequence[str], defaults: Allow
     if is_managed and condition is not None and condition.status == "False":
         hint = "correct the document, or the chart value `allowed`"
         yield failed_line("cluster", ConfigurationError(f"back up {label}", condition.message, hint=hint))
-    elif unmet := observed.unmet_encryption:
+    elif unmet := observed.unmet_encryption():
         yield failed_line("cluster", DocumentError(f"encrypt the backups of {label} as requested", unmet))
     elif blocked := preflight(observed, Trigger.SCHEDULED):
         message = f"{label} is not being backed up: {blocked.message}"

@@ -1,14 +1,16 @@
 """Refuses a plain backup if the user has asked for encryption in a way that has no effect.
 
-Only backups and `check` are refused. The document stays valid, so that everything else works with it.
+Only backups, copies and `check` are refused. The document stays valid, so that a recovery works with it.
 """
 
 import re
 from collections.abc import Iterable, Mapping
 
+from bao_backup.core.catalog.plaintext import PlaintextRule, plaintext_refusal
 from bao_backup.core.documents.encryption import mentions_key
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
-from bao_backup.core.errors.configuration import DocumentError, Problem
+from bao_backup.core.errors.configuration import Problem
 
 #: The recipients of every target that a URL names.
 ENCRYPT_TO_VARIABLE = "BAO_BACKUP_ENCRYPT_TO"
@@ -19,6 +21,9 @@ _SIMILAR_NAME_PATTERN = re.compile(r"(?:OPEN)?BAO.*(?:ENC|RECIP|AGE).*", re.IGNO
 
 class EncryptionRequest(Problem, frozen=True):
     """A setting that has no effect, but clearly asks for encrypted backups."""
+
+    #: The name of the only target that it is meant for. None: every target.
+    target_name: str | None = None
 
 
 def find_variable_request(environment: Mapping[str, str]) -> tuple[Problem, ...]:
@@ -42,13 +47,17 @@ def find_misspelt_variables(environment: Mapping[str, str]) -> tuple[Problem, ..
     )
 
 
-def unmet_requests(target: Target, problems: Iterable[Problem]) -> tuple[Problem, ...]:
-    """Return the requests for encryption among `problems`, unless the target encrypts its backups."""
-    requests = dict.fromkeys(problem for problem in problems if isinstance(problem, EncryptionRequest))
+def unmet_requests(target: Target, problems: Iterable[Problem], name: str = PRIMARY) -> tuple[Problem, ...]:
+    """Return the requests among `problems` for the target called `name`, unless it encrypts its backups."""
+    requests = dict.fromkeys(
+        problem
+        for problem in problems
+        if isinstance(problem, EncryptionRequest) and problem.target_name in {None, name}
+    )
     return () if target.recipients else tuple(requests)
 
 
 def require_requested_encryption(target: Target, problems: Iterable[Problem]) -> None:
     """Raise DocumentError if one of `problems` requests encryption, but a backup would be plain."""
-    if unmet := unmet_requests(target, problems):
-        raise DocumentError("encrypt the backup as requested", unmet, hint="move or remove that setting")
+    if refusal := plaintext_refusal(PlaintextRule.ALWAYS, (), unmet_requests(target, problems)):
+        raise refusal

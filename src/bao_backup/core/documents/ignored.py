@@ -2,6 +2,7 @@
 
 Most belong to the OpenBao operator, whose CRD also preserves unknown fields of its later releases. Encryption
 settings without effect get a warning of their own. Those that are an `EncryptionRequest` stop plain backups.
+So does a target's `encryption` in a document that was rejected, or from which the API server pruned it.
 """
 
 import re
@@ -15,6 +16,7 @@ from bao_backup.core.documents.encryption import EncryptionSpec, mentions_key, p
 from bao_backup.core.documents.encryption_requests import EncryptionRequest
 from bao_backup.core.documents.schema.parsing import field_path, list_item_types, nested_part_types
 from bao_backup.core.documents.schema.part import DocumentPart
+from bao_backup.core.documents.secondary_targets import COPY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import Problem
@@ -42,6 +44,8 @@ _EMPTY_ENCRYPTION_MESSAGE = (
     "this field is empty and is ignored; list public keys under recipients, or remove it"
 )
 _AGE_KEY_PATTERN = re.compile(r"age1[a-z0-9]{58}")
+_ENCRYPTION_WORD_PATTERN = re.compile(r"\bencryption\b")
+_COMMENT_PATTERN = re.compile(r"(?<!\S)#.*")
 #: Fields that tools write. They repeat our fields, or have unrelated recipients.
 _GENERATED_FIELDS = frozenset({"status", "managedFields", "sops"})
 #: Matches names like that of our encryption variable, in `jobTemplate.env` or in annotations.
@@ -113,6 +117,39 @@ def _truncate_paths(paths: Iterable[str]) -> tuple[str, ...]:
     return first if len(first) <= _MAX_PATHS else (*first[:_MAX_PATHS], "and more")
 
 
+def find_target_encryption(content: Mapping[str, object], why: str) -> Iterator[Problem]:
+    """Yield a request for each target's `encryption`, valid or not, in a raw document that is not in effect.
+
+    `why` says what keeps the field from taking effect.
+    """
+    backup = _value_at(content, "spec.backup")
+    # All targets inherit the recipients of the primary one.
+    owners: list[tuple[str, object, str | None]] = [
+        ("spec.backup", backup, None),
+        ("spec.backup.copy", _value_at(backup, "copy"), COPY),
+    ]
+    secondaries = _value_at(backup, "secondaryTargets")
+    if isinstance(secondaries, list):
+        owners += (
+            (f"spec.backup.secondaryTargets[{index}]", secondary, str(_value_at(secondary, "name")))
+            for index, secondary in enumerate(secondaries)
+        )
+    for path, owner, target_name in owners:
+        if _value_at(owner, "target.encryption") is not None:
+            yield EncryptionRequest(f"{path}.target.encryption", why, target_name)
+
+
+def find_unparsed_encryption(text: str, in_effect: Iterable[object]) -> tuple[Problem, ...]:
+    """Return a request if files that cannot be parsed have gained an `encryption`.
+
+    `text` is their content, and `in_effect` has the raw documents that stay in effect in their place.
+    """
+    written = _ENCRYPTION_WORD_PATTERN.findall(_COMMENT_PATTERN.sub("", text))
+    known = _ENCRYPTION_WORD_PATTERN.findall(str(list(in_effect)))
+    request = EncryptionRequest("encryption", "this field is new in a file that cannot be parsed")
+    return (request,) if len(written) > len(known) else ()
+
+
 def find_ignored_encryption(
     part_type: type[DocumentPart], content: Mapping[str, object], path: str = ""
 ) -> Iterator[Problem]:
@@ -128,7 +165,7 @@ def find_ignored_encryption(
         if name in _GENERATED_FIELDS:
             continue
         if name not in parts:
-            if _requests_encryption(str(name), value):
+            if _requests_encryption(str(name), value) or _is_misspelt_request(path, str(name), value):
                 yield EncryptionRequest(field, _IGNORED_ENCRYPTION_MESSAGE)
             elif _looks_like_encryption_field(str(name)[:_MAX_NAME_LENGTH]) or _has_recipients(value):
                 yield Problem(field, _IGNORED_ENCRYPTION_MESSAGE)
@@ -179,6 +216,13 @@ def _requests_encryption(name: str, value: object, *, nested: bool = False) -> b
     if name.lower() == "encryption" and (recipients := value.get("recipients")):
         return not nested or mentions_key(str(recipients))
     return any(_requests_encryption(str(key), item, nested=True) for key, item in value.items())
+
+
+def _is_misspelt_request(path: str, name: str, value: object) -> bool:
+    """Whether an unknown field has recipients under a similar name, where no other tool has fields."""
+    if not (path.startswith("spec.backup") and _looks_like_encryption_field(name[:_MAX_NAME_LENGTH])):
+        return False
+    return bool(_value_at(value, "recipients")) or mentions_key(str(value))
 
 
 @lru_cache(maxsize=1024)

@@ -71,6 +71,8 @@ RESOLVED_BY_RUN = frozenset(
         Code.DRILL_FAILED,
         Code.COPY_FAILED,
         Code.PRUNE_FAILED,
+        Code.ENCRYPTION_STOPPED,
+        Code.RETENTION_FAILED,
     }
 )
 
@@ -168,11 +170,13 @@ def _document_findings(
         # Only the manager knows what the installer allows, so its verdict counts, too.
         ready = status.condition("BackupReady")
         backups_stopped = document is None or (ready is not None and ready.reason == "InvalidDocument")
-        if problems:
+        if rejection and (document or not problems):
+            message = rejection.message  # it also says which target gets no backups
+        elif problems:
             note = "" if backups_stopped else "; the last valid version remains in effect"
             message = describe_problems(problems) + note
         else:
-            message = rejection.message if rejection else "the document is not valid"
+            message = "the document is not valid"
         since = rejection.last_transition_time if rejection else first_seen
         yield build_finding(Code.INVALID_DOCUMENT, since, message, critical=backups_stopped)
     if document is None:

@@ -13,7 +13,7 @@ from tests.adapters.kubernetes.api.statuses import json_values, locks, statuses,
 from tests.core.documents.cluster_cases import WRONG
 from tests.core.documents.samples import document
 
-from bao_backup.adapters.kubernetes.api.objects import LAST_APPLIED, STATE_ANNOTATION, TRIGGER_ANNOTATION
+from bao_backup.adapters.kubernetes.api.objects import STATE_ANNOTATION, TRIGGER_ANNOTATION
 from bao_backup.adapters.kubernetes.api.status_patch import (
     BACKUP_STATUS_FIELDS,
     encode_saved_state,
@@ -21,7 +21,6 @@ from bao_backup.adapters.kubernetes.api.status_patch import (
     status_as_json,
 )
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, is_newer_version, read_backup_status
-from bao_backup.core.documents.encryption_requests import unmet_requests
 from bao_backup.core.documents.status import BackupStatus, ObservedSchedule, OperationLock
 
 Json = dict[str, Any]
@@ -232,23 +231,3 @@ def test_numeric_versions_compare_as_numbers_and_other_versions_are_newer_if_dif
 
 def test_a_non_numeric_resource_version_is_not_newer_than_itself() -> None:
     assert not is_newer_version("a", "a")
-
-
-@pytest.mark.parametrize(
-    ("path", "found"), [("spec.backup.encryption", True), ("spec.backup.target.encryption", False)]
-)
-def test_a_misplaced_encryption_that_the_api_server_pruned_is_found_in_the_last_apply(path, found) -> None:
-    """One in the right place may have been removed by a patch since."""
-    applied = document(
-        {path: {"recipients": ["age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"]}}
-    )
-    cached = CachedCluster.from_json(body(annotations={LAST_APPLIED: json.dumps(applied)}))
-    target = cached.read_document()[0].spec.backup.target
-    assert [problem.path for problem in unmet_requests(target, cached.stray_encryption)] == [path] * found
-
-
-@pytest.mark.parametrize(
-    "text", ["recipients", '["recipients"]', '{"a":' * 900 + '"recipients"' + "}" * 900], ids=len
-)
-def test_a_last_apply_that_is_no_document_is_ignored(text) -> None:
-    assert CachedCluster.from_json(body(annotations={LAST_APPLIED: text})).stray_encryption == ()

@@ -37,6 +37,7 @@ def test_the_example_documents_pass_the_editor_schema_in_both_api_groups(documen
     ("path", "value"),
     [
         (("spec", "backup", "shedule"), "0 2 * * *"),
+        (("spec", "backup", "encryption"), {"recipients": []}),
         (("spec", "backup", "target", "provider"), "floppy"),
         (("spec", "backup", "retention", "maxCount"), -1),
         (("kind",), "Cluster"),

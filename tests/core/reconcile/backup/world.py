@@ -60,6 +60,7 @@ class World:
         self.content = document({"spec.backup.schedule": "0 * * * *", "status.phase": "Running", **LOGIN})
         self.document: OpenBaoCluster | None = None
         self.problems: tuple[Problem, ...] = ()
+        self.stray_encryption: tuple[Problem, ...] = ()
         self.status, self.version = BackupStatus(), 0
         self.lock: OperationLock | None = None
         self.runs: dict[str, Run] = {}
@@ -286,6 +287,7 @@ class World:
             generation=self.generation,
             document=self.document,
             problems=self.problems,
+            stray_encryption=self.stray_encryption,
             status=self.status,
             lock=self.lock,
             restores=self.restores,

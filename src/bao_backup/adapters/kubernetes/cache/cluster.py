@@ -15,19 +15,17 @@ import msgspec
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind
 from bao_backup.adapters.kubernetes.api.objects import (
     GATE_ANNOTATION,
-    LAST_APPLIED,
     STATE_ANNOTATION,
     annotations_of,
-    last_applied,
 )
 from bao_backup.adapters.kubernetes.api.status_patch import encode_saved_state
+from bao_backup.adapters.kubernetes.cache.pruned_encryption import AppliedEncryption, read_applied_encryption
 from bao_backup.adapters.kubernetes.cache.triggers import read_triggers
 from bao_backup.core.admission.allowlist import with_plain_http
 from bao_backup.core.bounds import bounded_fields
 from bao_backup.core.documents.api_groups import API_VERSIONS, annotation_key
 from bao_backup.core.documents.cluster import (
     OpenBaoCluster,
-    find_encryption_problems,
     parse_cluster,
     parse_operation_lock,
     with_status,
@@ -35,6 +33,7 @@ from bao_backup.core.documents.cluster import (
 from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, OperationLock
 from bao_backup.core.errors.configuration import DocumentError, Problem
+from bao_backup.core.reconcile.backup.conditions import DOCUMENT_VALID
 from bao_backup.core.reconcile.backup.preflight import RESTORE_HOLD, restore_name_from_lock
 from bao_backup.core.resolve.job import job_problems
 from bao_backup.core.resolve.restore_job import parse_cluster_for_restore
@@ -95,8 +94,7 @@ class CachedCluster(NamedTuple):
     ready_severity: str = ""
     #: The hosts that its target may reach over plain HTTP.
     plain_http: tuple[str, ...] = ()
-    #: The encryption settings without effect in the last client-side apply, which shows pruned fields.
-    stray_encryption: tuple[Problem, ...] = ()
+    applied_encryption: AppliedEncryption = AppliedEncryption()
 
     @classmethod
     def from_json(cls, body: Mapping[str, Any]) -> Self:
@@ -122,7 +120,7 @@ class CachedCluster(NamedTuple):
             applied_trigger=triggers.applied,
             gate=annotations.get(GATE_ANNOTATION, ""),
             ready_severity=annotations.get(annotation_key(annotations, _READY_SEVERITY), ""),
-            stray_encryption=_find_applied_encryption_problems(metadata),
+            applied_encryption=read_applied_encryption(body),
         )
 
     @property
@@ -145,6 +143,22 @@ class CachedCluster(NamedTuple):
     def has_manager_status(self) -> bool:
         """Whether a manager has written its status."""
         return self.uid in self.saved_state or bool(self._raw_backup_status().keys() & _OWN_CRD_FIELDS)
+
+    @property
+    def stray_encryption(self) -> tuple[Problem, ...]:
+        """The encryption settings that were applied, and that nobody has removed on purpose since."""
+        current, last_applied = self.applied_encryption
+        return current if not last_applied or self._may_be_patched() else (*current, *last_applied)
+
+    def _may_be_patched(self) -> bool:
+        """Whether a patch, rather than the CRD, explains a field that is missing since the last apply."""
+        status = self.read_status()
+        validity = status.condition(DOCUMENT_VALID)
+        is_rejected = validity is not None and validity.status == "False"
+        if self.generation == 1 or (is_rejected and status.observed_generation == self.generation):
+            return False  # a new CRD brings no pruned field back
+        has_own_status = bool(self._raw_backup_status().keys() & _OWN_CRD_FIELDS)
+        return has_own_status or "connection" in decode_object(self.spec)  # only our CRD keeps either
 
     def is_state_annotation_stale(self, before: datetime) -> bool:
         """Return whether the saved state in the annotation lacks the last attempt in `status.backup`.
@@ -214,17 +228,6 @@ class CachedCluster(NamedTuple):
             self.hold,
             self.plain_http,
         )
-
-
-def _find_applied_encryption_problems(metadata: Mapping[str, Any]) -> tuple[Problem, ...]:
-    """Return the encryption settings without effect in the document of the last client-side apply."""
-    if "recipients" not in annotations_of(metadata).get(LAST_APPLIED, ""):
-        return ()  # saves decoding it at every change of the status
-    applied = last_applied(metadata)
-    try:
-        return find_encryption_problems(applied) if isinstance(applied, dict) else ()
-    except RecursionError:
-        return ()  # anybody may write the annotation
 
 
 def _parse_spec(header: _Header, spec: bytes) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:

@@ -7,6 +7,7 @@ from typing import Any
 
 import yaml
 
+from bao_backup.adapters.kubernetes.crds.misplaced_encryption import refuse_misplaced_encryption
 from bao_backup.adapters.kubernetes.crds.schema import Schema, build_schema, docstring_summary
 from bao_backup.core.documents.cluster import (
     API_VERSION,
@@ -47,6 +48,7 @@ def cluster_crd() -> dict[str, Any]:
         _printer_column("Age", "date", ".metadata.creationTimestamp"),
     ]
     spec = build_schema(ClusterSpec)
+    refuse_misplaced_encryption(spec["properties"]["backup"])
     return _build_crd(CLUSTER_KIND, ["bao", "baoc"], _root_schema(OpenBaoCluster, spec, status), columns)
 
 

@@ -3,6 +3,7 @@
 from typing import Any
 
 from bao_backup.adapters.kubernetes.crds.crds import build_crds
+from bao_backup.adapters.kubernetes.crds.misplaced_encryption import MISPLACED_ENCRYPTION
 from bao_backup.core.documents.api_groups import API_VERSIONS
 
 Schema = dict[str, Any]
@@ -42,7 +43,9 @@ def _to_json_schema(schema: Schema) -> Schema:
     converted = {name: value for name, value in schema.items() if not name.startswith("x-kubernetes-")}
     if "properties" in schema:
         converted["properties"] = {
-            name: _to_json_schema(value) for name, value in schema["properties"].items()
+            name: _to_json_schema(value)
+            for name, value in schema["properties"].items()
+            if value is not MISPLACED_ENCRYPTION
         }
         if not schema.get(_PRESERVE_UNKNOWN_FIELDS):
             converted["additionalProperties"] = False

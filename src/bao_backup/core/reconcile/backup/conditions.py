@@ -14,7 +14,7 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import BackupStatus, Condition
 from bao_backup.core.documents.target import SKIP_VERIFY_WARNING
 from bao_backup.core.reconcile.backup.context import ReconcileContext
-from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RecordEvent
+from bao_backup.core.reconcile.backup.observed import Blocked, RecordEvent
 from bao_backup.core.reconcile.backup.preflight import check_encryption, describe_problems
 from bao_backup.core.retention.continuity import describe_loss_hold
 from bao_backup.core.run.observations import CLUSTER_FORKED, INVENTORY_DROPPED, observe
@@ -33,7 +33,7 @@ def report_document_validity(context: ReconcileContext) -> None:
     While a changed document is not valid, the last valid version remains in effect.
     """
     previous = context.status.condition(DOCUMENT_VALID)
-    is_valid, reason, message = _evaluate_document(context.observed)
+    is_valid, reason, message = _evaluate_document(context)
     if reason == "Valid" and previous is None:
         return
     status = "True" if is_valid else "False"
@@ -60,10 +60,12 @@ def update_invalid_document_reason(context: ReconcileContext) -> None:
     context.set_condition("BackupReady", "Unknown", "Valid", message)
 
 
-def _evaluate_document(observed: Observed) -> tuple[bool, str, str]:
+def _evaluate_document(context: ReconcileContext) -> tuple[bool, str, str]:
     """Return whether the document is valid, and the reason and message for its condition."""
-    if blocked := check_encryption(observed):
-        return False, blocked.reason, blocked.message
+    observed = context.observed
+    for name in context.backup_spec.target_names if context.backup_spec else ():
+        if blocked := check_encryption(observed, name):
+            return False, blocked.reason, blocked.message
     if observed.problems:
         last_valid_note = (
             "; the last valid version remains in effect" if observed.document is not None else ""

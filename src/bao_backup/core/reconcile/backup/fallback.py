@@ -1,5 +1,7 @@
 """Retries a slot on a fallback target if the primary target fails, and records that in the status."""
 
+from itertools import filterfalse
+
 from msgspec.structs import replace
 
 from bao_backup.core.documents.status import Attempt, EarlierFailure
@@ -24,18 +26,17 @@ def try_next_fallback(context: ReconcileContext, attempt: Attempt, result: Resul
         return False
     targets = ("", *backup.fallback_names)
     remaining = targets[targets.index(attempt.target) + 1 :] if attempt.target in targets else ()
-    if not remaining:
+    target = next(filterfalse(context.observed.unmet_encryption, remaining), None)
+    if target is None:
         return False
     reason = result.reason if result else "NoResult"
     message = result.message if result else "the run left no result"
     primary_failure = attempt.primary or EarlierFailure(reason=reason, message=message[:_MAX_MESSAGE_LENGTH])
     number = next_attempt_number(context, attempt.slot, attempt.number + 1)
-    next_attempt = new_attempt(context, attempt.slot, attempt.trigger, number, remaining[0])
+    next_attempt = new_attempt(context, attempt.slot, attempt.trigger, number, target)
     next_attempt = replace(next_attempt, counted=attempt.counted, primary=primary_failure, after=attempt.name)
     context.update_status(attempt=next_attempt, last_attempt_time=context.now)
-    context.add_event(
-        "BackupFallsBack", f"{reason}: {message}; trying the target {remaining[0]}", warning=True
-    )
+    context.add_event("BackupFallsBack", f"{reason}: {message}; trying the target {target}", warning=True)
     context.add_action(next_attempt)
     context.add_event("BackupStarted", next_attempt.start_message)
     return True

@@ -5,6 +5,7 @@ from enum import StrEnum
 
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.encryption_requests import unmet_requests
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import BackupStatus, OperationLock, StartRun
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.run.outcome import Result
@@ -124,13 +125,16 @@ class Observed(Value, frozen=True, kw_only=True):
     #: Why the last start of the current attempt's run failed. It is retried.
     start_error: Blocked | None = None
 
-    @property
-    def unmet_encryption(self) -> tuple[Problem, ...]:
-        """The requests for encryption that a backup would ignore. They stop backups, and nothing else."""
+    def unmet_encryption(self, target_name: str = PRIMARY) -> tuple[Problem, ...]:
+        """Return the requests for encryption that a target would ignore.
+
+        They stop the backups and copies to that target, and nothing else.
+        """
         document = self.document
         if document is None or document.spec.backup is None:
             return ()
-        return unmet_requests(document.spec.backup.target, (*document.warnings, *self.stray_encryption))
+        target = document.spec.backup.for_target(target_name).target
+        return unmet_requests(target, (*document.warnings, *self.stray_encryption), target_name)
 
     @property
     def restore(self) -> str:

@@ -10,6 +10,7 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.api_groups import annotation_key
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, Condition, OperationLock
 from bao_backup.core.errors.base import error_type_for_reason
 from bao_backup.core.errors.configuration import Problem
@@ -91,11 +92,14 @@ def _check_configured(observed: Observed, trigger: Trigger) -> Blocked | None:
     return None
 
 
-def check_encryption(observed: Observed) -> Blocked | None:
-    """Return a `Blocked` if a backup would be plain although encryption was requested."""
-    if not (unmet := observed.unmet_encryption):
+def check_encryption(observed: Observed, target_name: str = PRIMARY) -> Blocked | None:
+    """Return a `Blocked` if a backup in the target would be plain although encryption was requested."""
+    if not (unmet := observed.unmet_encryption(target_name)):
         return None
-    message = f"no backup starts, because it would not be encrypted as requested: {describe_problems(unmet)}"
+    message = (
+        f"the {target_name} target gets no backups, because they would not be encrypted as requested: "
+        f"{describe_problems((*unmet, *observed.problems))}"
+    )
     return Blocked(reason="InvalidDocument", message=message)
 
 

@@ -5,6 +5,7 @@ from datetime import timedelta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.slot_history import PastSlot, SlotState
 from bao_backup.core.documents.status import LOCK_HOLDER, Attempt
 from bao_backup.core.errors.base import InternalError
@@ -17,7 +18,11 @@ from bao_backup.core.reconcile.backup.fallback import (
 )
 from bao_backup.core.reconcile.backup.maintenance_retries import retry_maintenance_after_backup
 from bao_backup.core.reconcile.backup.observed import DeleteRun, Observed, Run, RunState
-from bao_backup.core.reconcile.backup.preflight import check_operator_status, check_restore_hold
+from bao_backup.core.reconcile.backup.preflight import (
+    check_encryption,
+    check_operator_status,
+    check_restore_hold,
+)
 from bao_backup.core.reconcile.backup.run_status import record_failed_run, record_failure, record_success
 from bao_backup.core.run.outcome import Outcome, Result
 
@@ -120,7 +125,11 @@ def _find_new_blocker(observed: Observed, attempt: Attempt) -> tuple[str, str] |
         return "OperationLocked", f"{lock.holder} holds the operation lock for {lock.operation}"
     if observed.restore or observed.unfinished_restore_run:
         return "RestoreInProgress", "a restore is in progress"
-    if blocked := check_restore_hold(document) or check_operator_status(document):
+    if blocked := (
+        check_encryption(observed, attempt.target or PRIMARY)
+        or check_restore_hold(document)
+        or check_operator_status(document)
+    ):
         return blocked.reason, blocked.message
     return None
 
