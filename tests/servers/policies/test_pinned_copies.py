@@ -146,12 +146,12 @@ def test_under_a_rule_a_denied_exemption_of_a_copy_exits_10(tagged, command):
 
 
 @pytest.mark.parametrize("command", ["backup", "copy"])
-def test_a_pin_that_reaches_an_untagged_target_with_a_rule_exits_10_once(tagged, command):
+def test_a_pin_that_reaches_an_untagged_target_with_a_rule_exits_10_each_time(tagged, command):
     tagged.as_secondary({})
     tagged.add_rule("--expire-days", "30")
     tagged.run("pin", tagged.back_up())
     assert "despite the pin" in tagged.run(command, code=10).err
-    tagged.run(command)
+    tagged.run(command, code=10)
 
 
 def test_check_tests_the_permission_to_exempt_and_fails_without_it_once_a_rule_exists(tagged):
@@ -245,7 +245,7 @@ def test_a_copy_writes_only_the_tags_that_must_change(tagged):
     tagged.run("copy")
     tagged.grant(*FAR, lacking="s3:PutObjectTagging")
     assert "lifecycle" not in tagged.run("copy").err
-    tagged.mc("tag", "set", f"store/{tagged.place.bucket}/{key}.json", "bao-backup-expires=true")
+    tagged.mc("tag", "set", f"store/{tagged.place.bucket}/{key}", "bao-backup-expires=true")
     assert "lifecycle" in tagged.run("copy").err
     tagged.grant(*FAR)
     tagged.run("copy")

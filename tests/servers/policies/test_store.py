@@ -711,6 +711,9 @@ def test_retention_keeps_a_backup_under_legal_hold_and_deletes_the_next_one(open
     assert third["retention"]["dropped"] == [second["key"]]
     assert proven(least) == {held, third["key"]}
     assert attestation in least.place.visible()
+    backup_id = third["retention"]["failed"][0].rpartition("bao-backup pin ")[2]
+    assert site.run("pin", CLUSTER, backup_id).code == 0
+    assert least.back_up().result["retention"].get("failed", []) == []
 
 
 def test_discard_with_the_prune_policy_is_refused_until_a_legal_hold_is_lifted(openbao, site, locking):
@@ -762,6 +765,9 @@ def test_the_copy_policy_may_remove_a_pin_from_a_copy_but_not_delete_a_backup(le
     assert "run `bao-backup unpin" in ended.err
     least.allow(policy)
     assert "is unpinned in s3://" in site.run("copy", CLUSTER).err
+    for arguments in (("pin", "latest"), ("copy",), ("unpin", "latest")):
+        ended = site.run(arguments[0], CLUSTER, *arguments[1:])
+    assert (ended.code, "is unpinned in s3://" in ended.err, "warning" in ended.err) == (0, True, False)
     (backup,) = first.rglob("*.snap")
     denied = least.user.request("DELETE", f"/{least.place.bucket}/{backup.relative_to(first)}")
     assert denied.status == 403
