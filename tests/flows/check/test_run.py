@@ -70,6 +70,7 @@ class Checked(Site):
         store: Store | None = None,
         method: AuthMethod = AuthMethod.JWT,
         copies: Store | None = None,
+        copies_locked_by_default: bool = False,
     ) -> CheckFlow:
         """Return a check flow with the given faults, ready to start."""
         self.faulty = FaultyStore(store or self.store, store_faults)
@@ -81,6 +82,7 @@ class Checked(Site):
             probe_id=NUMBER,
             method=method,
             schedule=Schedule.parse("0 3 * * *"),
+            copies_locked_by_default=copies_locked_by_default,
         )
         return CheckFlow(
             order,
@@ -135,6 +137,12 @@ def test_a_secondary_target_gets_its_own_line_and_a_denied_write_there_fails_the
     assert not_passed(report) == ({} if error is None else {"copies": F})
     assert report.exit_code == (0 if error is None else error.exit_code)
     assert list(second.list("")) == []
+
+
+def test_a_secondary_target_without_its_declared_default_lock_fails_the_check() -> None:
+    site = Checked()
+    report = site.check_flow(copies=MemoryStore(now=site.clock.now), copies_locked_by_default=True).run()
+    assert not_passed(report) == {"copies": F}
 
 
 # --- the server --------------------------------------------------------------------------------
