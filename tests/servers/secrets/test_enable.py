@@ -26,6 +26,11 @@ def entry(site, table, path):
     return {name: value for name, value in site.read(table)[path].items() if name not in ("uuid", "accessor")}
 
 
+def left_out(answer):
+    """Return the paths that a plan leaves out."""
+    return {path for path, action in answer.plan.items() if action == "left out"}
+
+
 def delete_namespace(site, path):
     """Delete a namespace, and wait until the server has finished deleting it in the background."""
     wait_until("the deletion", lambda: site.status("DELETE", path) and site.read(path) is None, seconds=60)
@@ -72,6 +77,7 @@ def test_enable_recreates_a_deleted_kv_engine_with_its_tuning_config_and_secrets
         before[1],
     )
     site.call_api("PUT", "apps/config", {"max_versions": 7})
+    site.put("db", {"password": "wrong"}, engine="apps/")
     one = site.restore("apps/db", "--enable", "-o", "json")
     assert one.plan == {"apps/config": "changed", "apps/db": "overwrite"}
     assert (one.code, site.read("apps/config")["max_versions"]) == (0, 7)
@@ -188,7 +194,7 @@ def test_the_plan_warns_if_a_manually_enabled_mount_lacks_the_backups_max_lease_
 def test_enable_recreates_a_deleted_namespace_with_its_mounts_policy_and_children(site):
     """The namespace's default policy is restored too, although it allows less than a new one would.
 
-    The output says that identity groups are not restored.
+    Its group is left out, which fails the restore after the writes.
     """
     rules = 'path "kv/data/db" { capabilities = ["read"] }'
     site.call_api("PUT", "sys/namespaces/shop", {"custom_metadata": {"owner": "ada"}})
@@ -219,8 +225,7 @@ def test_enable_recreates_a_deleted_namespace_with_its_mounts_policy_and_childre
     delete_namespace(site, "sys/namespaces/shop")
 
     done = site.restore("shop/", *WHOLE, *binary)
-    assert (done.code, set(done.plan.values())) == (0, {"create"}), done.err
-    assert "not restored in shop/: the groups." in done.err
+    assert (done.code, left_out(done)) == (1, {"shop/identity/group/name/staff"}), done.err
     assert site.read("sys/namespaces/shop")["custom_metadata"] == {"owner": "ada"}
     assert site.read("shop/sys/policies/acl/default")["policy"] == rules
     assert "empty/" in site.read("shop/eu/sys/mounts")
@@ -236,6 +241,55 @@ def test_enable_recreates_a_deleted_namespace_with_its_mounts_policy_and_childre
     assert (again.code, set(again.plan.values())) == (0, {"unchanged"}), again.err
     delete_namespace(site, "shop/sys/namespaces/eu")
     delete_namespace(site, "sys/namespaces/shop")
+
+
+@pytest.mark.parametrize("site", [OPENBAO], indirect=True)
+def test_restoring_a_recreated_namespace_fails_until_its_unrestorable_objects_are_back(site):
+    """The parent was never deleted, so its deleted group is no loss. Nor is an entity that a login made."""
+    objects = {
+        f"club/eu/{path}"
+        for path in (
+            "identity/group/name/Admins",
+            "identity/entity/name/ada",
+            "identity/oidc/client/wiki",
+            "auth/token/roles/ci",
+        )
+    }
+    for path in ("sys/namespaces/club", "club/sys/namespaces/eu", "club/identity/group/name/old", *objects):
+        site.call_api("PUT", path, {})
+    site.call_api("PUT", "club/eu/identity/entity", {})
+    site.call_api("PUT", "club/eu/sys/policies/acl/default", {"policy": "# nothing"})
+    site.back_up()
+    site.call_api("DELETE", "club/identity/group/name/old")
+    delete_namespace(site, "club/sys/namespaces/eu")
+    rights = {
+        "sys/namespaces/*": ["read"],
+        "club/sys/namespaces/*": ["read", "update"],
+        "club/sys/*": ["read", "update", "list"],
+        "club/eu/sys/*": ["read", "update", "list"],
+    }
+    site.use_token(rights)
+
+    def refuse_policies(request, forward):
+        return json_response(400, {"errors": ["no"]}) if "/policies/" in request.path else forward()
+
+    with site.proxy(refuse_policies) as proxy:
+        first = site.restore("club/", *WHOLE, to=proxy.url)
+    assert (first.code, left_out(first)) == (1, objects), first.err
+    unlisted = site.restore("club/", *WHOLE)
+    assert (unlisted.code, left_out(unlisted)) == (1, objects), unlisted.err
+    assert site.read("club/eu/sys/policies/acl/default")["policy"] == "# nothing"
+
+    site.use_token(rights | {path.rpartition("/")[0]: ["list"] for path in objects})
+    for path in sorted(objects):
+        again = site.restore("club/eu/", "-r", "-o", "json")
+        assert (again.code, min(left_out(again))) == (1, path), again.err
+        site.call_api("PUT", path.lower(), {})
+    site.call_api("PUT", "club/eu/sys/policies/acl/default", {"policy": "# theirs"})
+    done = site.restore("club/", *WHOLE)
+    assert (done.code, done.plan["club/eu/sys/policies/acl/default"]) == (0, "changed"), done.err
+    delete_namespace(site, "club/sys/namespaces/eu")
+    delete_namespace(site, "sys/namespaces/club")
 
 
 @pytest.mark.parametrize("site", [OPENBAO], indirect=True)

@@ -38,23 +38,31 @@ class Area(NamedTuple):
     members: Callable[[bytes], Iterable[Member]] = _as_single_member
 
 
+def is_from_login(entity: Fields) -> bool:
+    """Return whether a login created an entity, and nobody has configured it since.
+
+    Such an entity has a generated name, at most one alias, and no field that an administrator would have set.
+
+    Protobuf: Entity {3: name, 4: metadata, 8: policies, 10: MFA, 11: disabled}, Alias {12: custom metadata}.
+    """
+    aliases = _read_aliases(entity)
+    configured = entity.keys() & {4, 7, 8, 10, 11} or any(12 in alias for alias in aliases)
+    # The alias of a local auth method is not in its entity.
+    return len(aliases) <= 1 and bytes_field(entity, 3).startswith(b"entity_") and not configured
+
+
+def _read_aliases(message: Fields) -> list[Fields]:
+    return [read_message(alias) for alias in message.get(1, []) if isinstance(alias, bytes)]
+
+
 def _parse_entities(plaintext: bytes) -> Iterable[Member]:
     """Yield one member for each entity in a bucket, which is a record that holds many entities.
 
-    An entity counts as created by a login if it has a generated name, at most one alias, and no field that an
-    administrator would have set.
-
-    Protobuf: Entity {1: aliases, 3: name, 4: metadata, 6: last update, 8: policies, 10: MFA, 11: disabled},
-    Alias {12: custom metadata}.
+    Protobuf: Entity {1: aliases, 6: last update}.
     """
     for entity in read_bucket(plaintext):
-        aliases = [read_message(alias) for alias in entity.get(1, []) if isinstance(alias, bytes)]
-        configured = entity.keys() & {4, 7, 8, 10, 11} or any(12 in alias for alias in aliases)
-        # The alias of a local auth method is not in its entity.
-        from_login = len(aliases) <= 1 and bytes_field(entity, 3).startswith(b"entity_") and not configured
-        yield Member(
-            b"".join([_serialize_without(entity, 1, 6), *sorted(map(_normalize_alias, aliases))]), from_login
-        )
+        aliases = sorted(map(_normalize_alias, _read_aliases(entity)))
+        yield Member(b"".join([_serialize_without(entity, 1, 6), *aliases]), is_from_login(entity))
 
 
 def _parse_local_aliases(plaintext: bytes) -> Iterable[Member]:
@@ -63,7 +71,7 @@ def _parse_local_aliases(plaintext: bytes) -> Iterable[Member]:
     They are stored separately from their entities, as the protobuf message {1: aliases}.
     """
     for item in read_bucket(plaintext):
-        for alias in (read_message(alias) for alias in item.get(1, []) if isinstance(alias, bytes)):
+        for alias in _read_aliases(item):
             yield Member(_normalize_alias(alias), from_login=12 not in alias)
 
 

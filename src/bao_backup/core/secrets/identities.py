@@ -1,11 +1,12 @@
 """Parses entities, groups, aliases and login MFA from a backup's records (`helper/identity/types.proto`)."""
 
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import NamedTuple, Protocol
 
-from bao_backup.core.secrets.areas import read_bucket
+from bao_backup.core.secrets.areas import is_from_login, read_bucket
 from bao_backup.core.snapshot.protobuf import Fields, bytes_field, number_field, read_message
 
 #: The storage folders of entities, of the aliases of local auth methods, and of groups.
@@ -79,6 +80,8 @@ class StoredIdentities:
     groups: dict[str, Identity] = field(default_factory=dict)
     #: Entity ID -> the IDs of its groups. Membership is stored only in the group records.
     memberships: dict[str, list[str]] = field(default_factory=dict)
+    #: An API folder -> the names in it that neither a restore nor a login brings back.
+    unrestorable: defaultdict[str, list[str]] = field(default_factory=lambda: defaultdict(list))
     #: The number of its records that cannot be read.
     unreadable: int = 0
 
@@ -135,6 +138,8 @@ class StoredIdentities:
             has_metadata=4 in fields,
         )
         self.entities[entity.id] = entity._replace(disabled=bool(number_field(fields, 11)))
+        if not is_from_login(fields):
+            self.unrestorable["identity/entity/name/"].append(entity.name)
 
     def _add_group(self, fields: Fields) -> None:
         """Add a Group message {1: id, 2: name, 3: policies, 4: parents, 5: entities, 11: alias}."""
@@ -148,6 +153,7 @@ class StoredIdentities:
             accessor=accessor,
         )
         self.groups[group.id] = group
+        self.unrestorable["identity/group/name/"].append(group.name)
         self.aliases += aliases
         for member in _repeated_string_field(fields, 5):
             self.memberships.setdefault(member, []).append(group.id)

@@ -61,6 +61,7 @@ _UNCOMPARED_REASON = (
     "the method's configuration cannot be compared; restore with --enable while the method is disabled or "
     "not configured yet, and configure it afterwards"
 )
+_LOST_REASON = "it was lost with its namespace, and cannot be restored; create it again under this name"
 #: The maximum number of paths in the warning about templates.
 _MAX_TEMPLATES = 20
 
@@ -127,6 +128,31 @@ class BindingPlanner:
             elif why or (self._session.read(item.name) or {}).get("path") != item.data["path"]:
                 why = why or "--enable restores it"
                 self._warn(f"{item.note} ({item.name}) is not restored: {why}")
+
+    def add_lost_objects(self, identity: Mount) -> None:
+        """Leave out the groups, entities and other unrestorable objects that a recreated namespace lacks.
+
+        A namespace gets a new `identity` mount when it is created, so a repeated restore notices the loss,
+        too. Objects are matched by name, because their IDs cannot be set.
+        """
+        namespace = identity.namespace
+        for folder, names in self._stored_bindings.identities[namespace].unrestorable.items():
+            try:
+                if (
+                    find_live_mount(self._session, namespace, identity.full_path).accessor
+                    == identity.accessor
+                ):
+                    return
+                present = set(map(str.lower, self._session.list(namespace + folder)))
+                why = _LOST_REASON
+            except SecretNotWrittenError as error:
+                present = set()
+                why = f"it cannot be restored, and the server may lack it: {error.why}"
+            self._items += (
+                Item(namespace + folder + name, absent_reason=why, left_out=True)
+                for name in names
+                if name.lower() not in present
+            )
 
     def add_auth_method(
         self, mount: Mount, roles: Sequence[Item] = (), target: Mount | None = None

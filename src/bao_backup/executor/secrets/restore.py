@@ -26,7 +26,11 @@ from bao_backup.adapters.openbao.secrets.mounts import (
     read_mount_type,
     supports_namespaces,
 )
-from bao_backup.adapters.openbao.secrets.policies import PASSWORD_POLICIES, PasswordPolicies
+from bao_backup.adapters.openbao.secrets.policies import (
+    PASSWORD_POLICIES,
+    REPLACES_INITIAL_DEFAULT,
+    PasswordPolicies,
+)
 from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.barrier.mounts import KV_TYPES, POLICIES, Mount, MountCollector
 from bao_backup.core.documents.auth import ServerAccess
@@ -331,14 +335,20 @@ class _Planner:
                 self._bindings.add_quotas(path)
         self._bindings.restores_policies = True
         for mount in (*mounts.policy_mounts, *mounts.mounts, *mounts.auth_mounts):
-            selected = mount.namespace.startswith(top) and not mount.namespace.startswith(tuple(skipped))
-            if selected and mount.type == "system":
-                self._add_password_policies(mount)
-            elif selected and not _is_built_in(mount):
-                self._add_mount(mount, "", required=False)
+            if mount.namespace.startswith(top) and not mount.namespace.startswith(tuple(skipped)):
+                self._add_whole_mount(mount)
         for warning in unrestored_warnings(self._backup.source, self._backup.unsealed.keyrings, mounts, top):
             self._backup.warn(warning)
         return self._combined_branch()
+
+    def _add_whole_mount(self, mount: Mount) -> None:
+        """Add what the restore of a namespace takes from one of its mounts."""
+        if mount.type == "system":
+            self._add_password_policies(mount)
+        elif mount.type == "identity":
+            self._bindings.add_lost_objects(mount)
+        elif not _is_built_in(mount):
+            self._add_mount(mount, "", required=False)
 
     def _add_namespace(self, path: str, top: str) -> bool:
         """Plan to create the namespace `path` if it is missing. Return whether its contents can be restored.
@@ -419,7 +429,11 @@ class _Planner:
         self._folders[destination.path("")] = destination
         if mount.is_policies:  # a policy may deny what a login's other policies allow
             blocks = partial(self._bindings.applies_by_identity, mount.namespace)
-            items = (replace(item, stage=Stage.RESTRICTION, blocks=blocks(item.name)) for item in items)
+            settings = {REPLACES_INITIAL_DEFAULT: bool(mount.namespace)}
+            items = (
+                replace(item, settings=settings, stage=Stage.RESTRICTION, blocks=blocks(item.name))
+                for item in items
+            )
         guards = mount.namespace + AUTH if mount.is_policies else mount.full_path
         self._items.append(_prefix_names(destination.path(""), items, guards))
 

@@ -86,6 +86,7 @@ def _record_handlers(
     for namespace, folder in mounts.namespaces.items():
         stored = bindings.identities[namespace]
         yield folder + b"sys/policy/", partial(_add_policy, bindings, namespace)
+        yield folder + b"sys/token/roles/", partial(_add_unrestorable, stored, "auth/token/roles/")
         yield folder + b"sys/login-mfa/enforcement/", partial(_add_identities, stored, "")
         yield (
             folder + b"sys/login-mfa/method/",
@@ -103,6 +104,10 @@ def _record_handlers(
             )
         if mount.type == "identity":
             stored = bindings.identities[mount.namespace]
+            yield (
+                mount.folder + b"oidc_provider/client/",
+                partial(_add_unrestorable, stored, "identity/oidc/client/"),
+            )
             for subfolder in (ENTITY_FOLDER, LOCAL_ALIAS_FOLDER, GROUP_FOLDER):
                 yield mount.folder + subfolder.encode(), partial(_add_identities, stored, subfolder)
 
@@ -124,6 +129,10 @@ def _add_identities(
             stored.add_mfa_rule(plaintext)
     except ValueError:  # neither Snappy nor protobuf
         stored.unreadable += 1
+
+
+def _add_unrestorable(stored: StoredIdentities, api_folder: str, name: str, _plaintext: bytes | None) -> None:
+    stored.unrestorable[api_folder].append(name)
 
 
 def _add_policy(bindings: StoredBindings, namespace: str, name: str, plaintext: bytes | None) -> None:

@@ -22,6 +22,8 @@ from bao_backup.core.secrets.policies import policy_fields
 
 #: The check-and-set value for a policy that must not exist yet. Only OpenBao checks it.
 _CAS_MUST_NOT_EXIST = -1
+#: A key in `Item.settings`. If true, a `default` policy that nobody has written yet counts as missing.
+REPLACES_INITIAL_DEFAULT = "replacesInitialDefault"
 
 #: In an item's `needs`, a kind names a policy by this path alone. Its namespace is added later.
 PASSWORD_POLICIES = "sys/policies/password/"  # noqa: S105 - a path
@@ -48,10 +50,14 @@ class PolicyFolder(ServerFolder):
         if not changed:
             return Comparison(Presence.SAME, state)
         note = f"different {', '.join(changed)} on the server"
+        presence = Presence.DIFFERENT
         if self._folder + item.name == "default":
             note += "; logins get this policy unless their role opts out"
+            # A restore that stopped after it created the namespace has left the initial version.
+            if item.settings.get(REPLACES_INITIAL_DEFAULT) and response.get("version") == 1:
+                presence = Presence.MISSING
         return Comparison(
-            Presence.DIFFERENT, state, note, loss=UNVERSIONED_LOSS, plan_warning=self._lockout_warning(item)
+            presence, state, note, loss=UNVERSIONED_LOSS, plan_warning=self._lockout_warning(item)
         )
 
     def _lockout_warning(self, item: Item) -> str:

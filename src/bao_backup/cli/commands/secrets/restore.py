@@ -77,6 +77,9 @@ The token needs these permissions (list is needed only with --recursive):
                  sys/namespaces/NAME    read, update
                  MOUNT/config           create, read, update
                  sys/quotas/rate-limit/NAME: read, update, if it had any
+  a namespace that was deleted, to find what it still lacks:
+                 identity/group/name, entity/name, oidc/client: list
+                 auth/token/roles       list
   an auth method with a new accessor, if it had identities or login MFA:
                  identity/entity-alias/id, group-alias/id: list
                  identity/entity-alias, group-alias: update
