@@ -81,7 +81,9 @@ def test_a_folder_restore_creates_lost_secrets_and_keeps_changed_and_newer_ones(
     assert secrets_site.secret("app/changed") == (*before["app/changed"][:2], 3)
     assert secrets_site.secret("app/relabelled") == before["app/relabelled"]
     assert secrets_site.secret("app/newer") == ({"v": 1}, NO_SETTINGS, 1)
-    assert secrets_site.restore("two/app/", "-r", "--overwrite").out.splitlines()[-1] == "nothing to restore"
+    again = secrets_site.restore("two/app/", "-r", "--overwrite")
+    assert (again.code, again.out.splitlines()[-1]) == (0, "nothing was written; 2 not alive in the backup")
+    assert "secrets history" in again.err
 
 
 def test_secrets_are_restored_into_an_engine_that_was_just_enabled_again_by_hand(
@@ -204,11 +206,11 @@ def test_restoring_a_single_secret_restores_its_metadata_unless_the_server_has_i
     assert secrets_site.restore("two/db").code == 0
     assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 1)
 
-    secrets_site.call_api("PUT", "two/metadata/db", {"max_versions": 9})
+    secrets_site.put("db", {"v": 2}, {"max_versions": 9})
     assert "keeps its own metadata max_versions" in secrets_site.restore("two/db").err
-    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS | {"max_versions": 9}, 2)
+    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS | {"max_versions": 9}, 3)
     assert secrets_site.restore("two/db", "--overwrite").code == 0
-    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 3)
+    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 4)
 
 
 @every_server

@@ -115,7 +115,7 @@ def test_the_documented_capabilities_suffice_and_a_missing_one_fails_before_any_
         assert (answer.code, answer.out.endswith(" restored\n")) == (0, True), answer.err
 
 
-def test_restoring_one_secret_without_metadata_write_access_writes_its_value_and_fails(
+def test_restoring_one_secret_writes_its_value_and_fails_until_it_may_write_the_metadata(
     secrets_site: SecretsSite,
 ) -> None:
     secrets_site.put("db", {"v": 1}, SETTINGS)
@@ -131,10 +131,37 @@ def test_restoring_one_secret_without_metadata_write_access_writes_its_value_and
         assert (answer.code, "lacks create on two/metadata/db" in answer.err.splitlines()[-1]) == (1, True)
     assert secrets_site.secret("db") == ({"v": 1}, NO_SETTINGS, 1)
 
-    secrets_site.cluster.policy("restorer", 'path "two/*" { capabilities = ["create", "read", "update"] }')
-    assert "--overwrite" in answer.err.splitlines()[-1]
+    grant(secrets_site, RIGHTS | {"two/metadata/*": ["read", "list"], "sys/mounts": ["read"]})
+    for arguments in (["two/db"], ["two/db", "--overwrite"], ["two/db", "--enable"], ["two/", "-r"]):
+        again = secrets_site.restore(*arguments)
+        assert (again.code, "update on two/metadata/db" in again.err) == (1, True), again.err
+    assert secrets_site.secret("db") == ({"v": 1}, NO_SETTINGS, 1)
+
+    grant(secrets_site, RIGHTS)
+    assert secrets_site.restore("two/db").code == 0
+    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 1)
+
+
+def test_overwrite_gives_a_half_restored_secret_a_new_version_with_its_lifetime(secrets_site):
+    secrets_site.put("db", {"v": 1}, SETTINGS)
+    secrets_site.back_up()
+    secrets_site.lose("db")
+    secrets_site.put("db", {"v": 1})
     assert secrets_site.restore("two/db", "--overwrite").code == 0
-    assert secrets_site.secret("db")[:2] == ({"v": 1}, SETTINGS)
+    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 2)
+    assert secrets_site.read("two/data/db")["metadata"]["deletion_time"]
+
+
+def test_a_secret_that_was_recreated_with_another_value_keeps_its_metadata(secrets_site):
+    """A token that may not read the value can restore it, too."""
+    secrets_site.put("db", {"v": 1}, SETTINGS)
+    secrets_site.back_up()
+    for capabilities in (["read", "update"], ["update"]):
+        secrets_site.lose("db")
+        secrets_site.put("db", {"v": "theirs"})
+        grant(secrets_site, RIGHTS | {"two/data/*": capabilities})
+        assert secrets_site.restore("two/db").code == 0
+        assert secrets_site.secret("db") == ({"v": 1}, NO_SETTINGS, 2)
 
 
 def test_the_dry_run_of_one_secret_fails_only_if_the_token_is_known_to_lack_a_capability(secrets_site):

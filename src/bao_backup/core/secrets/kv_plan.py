@@ -262,16 +262,27 @@ def _join_notes(notes: Sequence[str]) -> str:
     return "; ".join(filter(None, notes))
 
 
-def _is_unfinished(item: Item, server: ServerMetadata, current: ValueMatch) -> bool:
-    """Return whether the server's secret has no version yet, or looks like an interrupted restore.
+def may_lack_only_metadata(item: Item, server: ServerMetadata, *, overwrite: bool) -> bool:
+    """Return whether a secret that is requested by name needs no new version if it has the backup's value.
 
-    An interrupted restore leaves a secret that was recreated with the backup's value, as version 1, and whose
-    metadata has not been written since.
+    Only a new version gets a lifetime, so `overwrite` writes one for an item that has a lifetime.
+    """
+    renews_lifetime = overwrite and _LIFETIME_FIELD in item.settings
+    return _is_newly_recreated(item, server) and not renews_lifetime
+
+
+def _is_newly_recreated(item: Item, server: ServerMetadata) -> bool:
+    """Return whether the server's secret was recreated as version 1, and has not been written since.
+
+    Vault does not date writes of metadata, so only OpenBao's are noticed.
     """
     recreated = server.current_version == 1 and server.current_created_time != item.created
-    return not server.current_version or (
-        current is ValueMatch.SAME and recreated and server.updated_time == server.current_created_time
-    )
+    return recreated and server.updated_time == server.current_created_time
+
+
+def _is_unfinished(item: Item, server: ServerMetadata, current: ValueMatch) -> bool:
+    """Return whether the server's secret has no version yet, or looks like an interrupted restore."""
+    return not server.current_version or (current is ValueMatch.SAME and _is_newly_recreated(item, server))
 
 
 def plan_writes(item: Item, comparison: Comparison) -> list[KvWrite]:

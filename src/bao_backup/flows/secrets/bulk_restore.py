@@ -48,6 +48,10 @@ _RETRY_HINT = "rerun the command to continue; nothing is written twice"
 _UNKNOWN_FIELDS_WARNING = (
     f"fields that this version does not support are not restored (see the notes in the plan); {UPGRADE_HINT}"
 )
+_NOT_ALIVE_WARNING = (
+    "what is not alive in the backup is not restored (see the notes in the plan); to restore a deleted "
+    "secret, give its own path, without --recursive, or use secrets history to find an older backup"
+)
 _OVERWRITE_HINT = "to restore the backup's value, give its own path with --overwrite"
 
 
@@ -181,8 +185,7 @@ class BulkRestore:
                 self._rows.add(name.encode(), b"")
         self._add_warnings(*self._temporary.plan())
         self.counts |= Counter(row.action for _, row in self._iter_rows())
-        if self.counts[Action.UNREADABLE] or self.counts[Action.LEFT_OUT]:
-            self._warn_about_blocked_writes()
+        self._warn_about_skipped_items()
 
     @property
     def steps(self) -> Iterable[Step]:
@@ -302,6 +305,12 @@ class BulkRestore:
 
     def _add_warnings(self, *warnings: str) -> None:
         self.warnings += [text for text in dict.fromkeys(warnings) if text and text not in self.warnings]
+
+    def _warn_about_skipped_items(self) -> None:
+        if self.counts[Action.NOT_ALIVE] and not self.to_write:
+            self._add_warnings(_NOT_ALIVE_WARNING)
+        if self.counts[Action.UNREADABLE] or self.counts[Action.LEFT_OUT]:
+            self._warn_about_blocked_writes()
 
     def _warn_about_blocked_writes(self) -> None:
         """Warn about each unrestorable item that is certain to hold back planned writes."""

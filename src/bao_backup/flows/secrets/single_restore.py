@@ -20,6 +20,7 @@ class SingleRestore:
         path: the item's path on the server.
         existed: whether the server has a value, or had one.
         version: the server's current version. 0 in an engine without versions.
+        writes_value: false if that version has the backup's value, as after an earlier restore.
         deletion: whether that version is destroyed, or as of when it is deleted. Otherwise empty.
         version_survives: whether the write is certain not to destroy that version.
         version_at_risk: whether some servers destroy that version, and others keep it.
@@ -50,6 +51,7 @@ class SingleRestore:
         self._comparison = comparison
         self.version: int = comparison.state.get("version", 0)
         self.existed = bool(self.version) or comparison.presence is not Presence.MISSING
+        self.writes_value: bool = comparison.state.get("value", True)
         self.deletion: str = comparison.state.get("deletion", "")
         self.version_survives: bool = comparison.state.get("stays", False)
         self.version_at_risk: bool = comparison.state.get("atRisk", False)

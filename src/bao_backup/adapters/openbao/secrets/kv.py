@@ -18,6 +18,7 @@ from bao_backup.core.secrets.kv_plan import (
     ValueMatch,
     compare_secret,
     describe_lifetime,
+    may_lack_only_metadata,
     plan_writes,
     unstored_metadata,
 )
@@ -84,7 +85,8 @@ class KvV2Folder(_KvFolder):
         folder: the prefix of each name in the engine.
         mismatch: see `_KvFolder`.
         overwrite: whether metadata that the server has is replaced.
-        skip_value_read: write each value without comparing it, so that no read capability is needed.
+        skip_value_read: write each value without comparing it, so that no read capability is needed. A
+            value that an earlier restore may have written is still compared, if the token can read it.
 
     Attributes:
         config: the settings of the engine, if they can be read.
@@ -115,7 +117,7 @@ class KvV2Folder(_KvFolder):
         """Compare the current version and the metadata."""
         path = self._api_path("metadata", item.name)
         metadata = self._decode(path, self._session.read(path), ServerMetadata)
-        current = self._match_value(item) if metadata and metadata.current_version else ValueMatch.ABSENT
+        current = self._match_value(item, metadata) if metadata else ValueMatch.ABSENT
         config = self.config
         if config and metadata and metadata.recoverable_versions and current is not ValueMatch.SAME:
             config = self._read_config()  # the limit may have been lowered since the plan
@@ -166,14 +168,16 @@ class KvV2Folder(_KvFolder):
         changed = unstored_metadata(item, planned, metadata)
         return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
-    def _match_value(self, item: Item) -> ValueMatch:
+    def _match_value(self, item: Item, metadata: ServerMetadata) -> ValueMatch:
         """Read the server's current value, and compare it with the item's."""
-        if self._skip_value_read:
+        if not metadata.current_version:
+            return ValueMatch.ABSENT
+        if self._skip_value_read and not may_lack_only_metadata(item, metadata, overwrite=self._overwrite):
             return ValueMatch.DIFFERENT
         # The server's clock decides whether a version has expired.
-        response: dict[str, Any] = self._session.read(self._api_path("data", item.name)) or {}
+        response = self._session.read(self._api_path("data", item.name), optional=self._skip_value_read) or {}
         if response.get("data") is None:
-            return ValueMatch.ABSENT
+            return ValueMatch.DIFFERENT if self._skip_value_read else ValueMatch.ABSENT
         return (
             ValueMatch.SAME if same_value(item.data, response["data"], rounded=True) else ValueMatch.DIFFERENT
         )

@@ -130,6 +130,8 @@ def _format_outcome(restore: BulkRestore) -> str:
     notes = [f"{count:,} {label}" for label, count in unrestored.items() if count]
     if restore.written:
         return "; ".join([f"{restore.written:,} restored", *notes])
+    if not_alive := counts[Action.NOT_ALIVE]:
+        notes.append(f"{not_alive:,} not alive in the backup")
     return "; ".join(["nothing was written", *notes]) if notes else "nothing to restore"
 
 
@@ -218,6 +220,8 @@ def _describe_backup_secret(secret: Secret, now: datetime) -> str:
 def _describe_server_secret(restore: SingleRestore) -> str:
     if not restore.existed:
         return f"{restore.path} does not exist"
+    if not restore.writes_value:
+        return f"version {restore.version}, which already has the backup's value"
     if restore.deletion:
         undo = "" if restore.deletion == "destroyed" else " (kv undelete reverses a deletion)"
         return f"version {restore.version}, which is {restore.deletion}{undo}; a new version will be written"
