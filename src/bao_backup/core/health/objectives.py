@@ -80,7 +80,7 @@ def evaluate_objectives(
         (
             Subject.VERIFICATION,
             _parse_max_age(ages.max_verify_age),
-            last_verification(status),
+            status.last_verified_time,
             scrub.schedule,
         ),
         (Subject.DRILL, _parse_max_age(ages.max_drill_age), last_drill(status), drill.schedule),
@@ -107,12 +107,6 @@ def evaluate_without_manager(
     jitter = timedelta(seconds=spec.jitter_seconds if backup.by_schedule else 0)
     deadline = Deadline(backup.deadline.start, backup.deadline.end + jitter)
     return objectives | {Subject.BACKUP: backup._replace(deadline=deadline)}
-
-
-def last_verification(status: BackupStatus) -> datetime | None:
-    """Return when a stored backup last passed a verification, scheduled or not."""
-    # The status of an earlier release has only the end of the last scrub. It counts until the next one.
-    return status.last_verified_time or (status.scrub.last_success_time if status.scrub else None)
 
 
 def last_drill(status: BackupStatus) -> datetime | None:
