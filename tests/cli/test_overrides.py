@@ -51,6 +51,7 @@ BESIDE = {
     "health": {"--max-age"},
     # No field holds the ID: without the option, the document's servers are asked.
     "prune": {"--cluster-id"},
+    "copy": {"--cluster-id"},
 }
 
 
