@@ -197,7 +197,8 @@ def _build_job(name: str, options: dict[str, Any], notify: NotifyOptions) -> Job
     source = options["source"]
     into = options.get("into")
     identity = [source.config, source.cluster, source.target, into, options.get("what")]
-    identity += (options[option] for option in ("key", "unproven", "cluster_id") if option in options)
+    if name != "copy":  # its destination identifies a copy job, so that a backup can find its ledger
+        identity += (options[option] for option in ("key", "unproven", "cluster_id") if option in options)
     if source.target_name:
         identity.append(source.target_name)
     digest = sha256(ascii([str(value) for value in identity]).encode()).hexdigest()
