@@ -11,6 +11,7 @@ import pytest
 from msgspec.structs import replace
 from tests.cli.world import plain_environment
 from tests.harness import build, forks
+from tests.harness.age import key_pair
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, VAULT
 from tests.harness.receivers import Hook
@@ -22,6 +23,7 @@ from bao_backup.adapters.keys.ed25519 import generate_key
 from bao_backup.adapters.local.clusters import ClusterTable
 from bao_backup.adapters.local.database import DATABASE_FILE, Database
 from bao_backup.cli.program import program
+from bao_backup.core.documents.status import Condition
 from bao_backup.core.health.cluster import RESOLVED_BY_RUN
 from bao_backup.core.health.finding import CODES, Code
 
@@ -64,6 +66,15 @@ class OnCall:
         """Create a folder, and return the spec of a secondary target in it."""
         (folder := self.site.store.with_name(name)).mkdir()
         return {"name": name, "target": {"provider": "file", "path": str(folder)}, **fields}
+
+    def seed_status(self, **fields):
+        """Write the status that an earlier manager has left."""
+        self.site.state.mkdir()
+        with closing(Database(self.site.state / DATABASE_FILE)) as database:
+            clusters = ClusterTable(database)
+            clusters.put_document(UID, "default", "bao", "{}")
+            row = clusters.get(UID)
+            clusters.save(UID, row.version, replace(row.status, **fields), None)
 
     def serve(self):
         """Start the manager."""
@@ -161,12 +172,7 @@ def no_documents(user):
 @scenario(Code.BACKUP_OVERDUE)
 def overdue(user):
     """The last backup is two days old."""
-    user.site.state.mkdir()
-    with closing(Database(user.site.state / DATABASE_FILE)) as database:
-        clusters = ClusterTable(database)
-        clusters.put_document(UID, "default", "bao", "{}")
-        row, old = clusters.get(UID), datetime.now(UTC) - timedelta(days=2)
-        clusters.save(UID, row.version, replace(row.status, last_backup_time=old), None)
+    user.seed_status(last_backup_time=datetime.now(UTC) - timedelta(days=2))
     user.configure(objectives={"maxAge": "26h"})
     user.serve()
     user.hear()
@@ -364,6 +370,19 @@ def damage_without_a_copy(user):
 
 
 @scenario(Code.SCRUB_FAILED)
+def damage_in_the_only_backup(user):
+    """The manager's only backup is damaged. Discarding it empties the target, which is no loss."""
+    user.configure()
+    user.serve()
+    user.trigger()
+    damage(user.site.store / user.site.status().last_backup_name)
+    user.configure(scrub={"schedule": OFTEN})
+    user.hear()
+    user.follow("discard", "trigger", answers=["--yes"])
+    assert [entry.lost_at for entry in user.site.status().holdings] == [None]
+
+
+@scenario(Code.SCRUB_FAILED)
 def damage_on_a_disk_that_is_unmounted(user):
     """The damaged backup's disk is unmounted. A scrub of the empty mount point does not resolve that."""
     scrub_finds(user, damage)
@@ -445,6 +464,39 @@ def a_failed_prune(user):
     for name in ("accessKeyId", "secretAccessKey"):
         (secret / name).write_text("a-test-value")
     user.follow("check", "trigger")
+
+
+@scenario(Code.ENCRYPTION_STOPPED)
+def a_plain_backup(user):
+    """The document loses its recipients after one encrypted backup, and gets them back."""
+    recipient = key_pair(user.fixture("tmp_path") / "identity").recipient
+    target = {"provider": "file", "path": str(user.site.store), "encryption": {"recipients": [recipient]}}
+    user.configure(target=target)
+    user.back_up()
+    user.configure()
+    user.serve()
+    user.trigger()
+    user.hear()
+    user.configure(target=target)
+    user.site.until("the new document", lambda: recipient in user.site.row().document)
+    user.follow("trigger")
+
+
+@scenario(Code.RETENTION_FAILED)
+def a_failed_retention(user):
+    """The last backup's retention failed for a cause that is gone."""
+    refused = Condition(
+        type="RetentionEnforced",
+        status="False",
+        reason="RetentionFailed",
+        message="1 not dropped",
+        last_transition_time=datetime.now(UTC),
+    )
+    user.seed_status(conditions=(refused,))
+    user.configure(retention={"maxCount": 1})
+    user.serve()
+    user.hear()
+    user.follow("trigger")
 
 
 @scenario(Code.RECEIVER_FAILING)
