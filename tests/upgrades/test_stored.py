@@ -102,7 +102,7 @@ def test_report_includes_the_attestations_of_earlier_releases_and_rejects_none(c
 def test_an_earlier_releases_signed_backup_verifies_with_its_key_but_not_another(command, world, commit):
     unpack(commit, world)
     other = next(each for each in having("signing.pub") if each != commit)
-    for owner, code in ((commit, 0), (other, 5)):
+    for owner, code in ((commit, 0), (other, 6)):
         trusted = ("--trusted-key", str(RELEASES / owner / "signing.pub"))
         assert command("verify", "latest", *trusted).code == code
 

@@ -38,7 +38,7 @@ def test_destroying_kv2_values_is_detected_as_a_loss_in_the_inventory(cluster_of
     unmounted = inventory()
     cluster.call_api("PUT", f"{namespace}sys/mounts/lost", {"type": "kv", "options": {"version": "2"}})
     try:
-        wait_for(cluster, "PUT", f"{namespace}lost/config", {"max_versions": 5})
+        wait_for(cluster, "GET", f"{namespace}lost/config")
         empty = inventory()
         for number in range(SECRETS):
             wait_for(cluster, "PUT", f"{namespace}lost/data/app/{number}", {"data": {"password": "p"}})
