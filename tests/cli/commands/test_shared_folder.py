@@ -229,3 +229,14 @@ def test_without_an_id_copy_prunes_after_a_recovery_but_not_among_neighbours(
 ):
     left = share_offsite(world, history)
     assert (command("copy").code, left()) == (code, expected)
+
+
+@pytest.mark.parametrize("arguments", [("copy",), ("prune",), ("prune", "--target-name", "offsite")])
+def test_without_an_id_a_secondary_target_with_only_the_neighbours_copies_is_not_pruned(
+    command, world, arguments
+):
+    left = share_offsite(world, "sppp")
+    own = min((world.folder / "offsite").rglob("*.snap"))
+    for file in list(own.parent.glob(f"{own.name}*")):
+        file.unlink()
+    assert (command(*arguments).code, left()) == (1, ".ppp")

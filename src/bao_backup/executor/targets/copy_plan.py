@@ -239,7 +239,7 @@ def _list_main_source(
             refill = f"bao-backup copy {shell.join(options)}"
             hint += f": if the disk was lost, copy the backups back using the cluster's document: {refill}"
         raise type(error)(error.doing, error.why, hint=hint)
-    if request.given_cluster_id:
+    if request.given_cluster_id and request.given_cluster_id != read_cluster_id(selected.store, backups):
         check_cluster_has_backups(selected.store, backups, {}, context.cancellation, request.given_cluster_id)
     if request.hands_over_encrypted:
         backups = as_taken_by_fallback(backups)

@@ -294,17 +294,16 @@ def _is_for_sources_cluster(
 ) -> bool:
     """Whether the plan is for the cluster of the sources' newest good backup, or either one is unknown.
 
-    Raises if the destination has several clusters' backups, and so has that source, except after a recovery.
+    Raises if that source has backups of several clusters, except after a recovery.
     """
     if not justified.cluster_id:
         return True
     for source in sources:
         store = source.selected.store
         if source_id := read_cluster_id(store, source.backups):
-            if set(justified.receipt_ids.values()) - {"", justified.cluster_id}:
-                check_newest_is_own(
-                    store, source.backups, {}, context.cancellation, allowed=FolderHistory.RECOVERY
-                )
+            check_newest_is_own(
+                store, source.backups, {}, context.cancellation, allowed=FolderHistory.RECOVERY
+            )
             return source_id == justified.cluster_id
     return True
 

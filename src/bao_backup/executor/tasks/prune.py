@@ -8,6 +8,7 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.retention.plan import Plan, depends_on_time, plan_retention
@@ -81,7 +82,18 @@ def plan(request: PruneRequest, context: RunContext) -> JustifiedPlan:
         # A URL means the folder's current cluster. A document means its own, which may be dead.
         allowed = FolderHistory.REBUILD if selected.settings is None else FolderHistory.ONE_CLUSTER
         check_newest_is_own(selected.store, backups, known_ids, context.cancellation, allowed=allowed)
+        _check_primary_target(selected, context)
     return justified
+
+
+def _check_primary_target(selected: SelectedBackups, context: RunContext) -> None:
+    """Raise if clusters share the primary's folder: a secondary may have only the neighbour's copies."""
+    if selected.target_name == PRIMARY or (lookup := selected.lookup()) is None:
+        return
+    for primary in lookup.targets.wait_for([PRIMARY]):
+        check_newest_is_own(
+            primary.store, primary.backups, {}, context.cancellation, allowed=FolderHistory.ONE_CLUSTER
+        )
 
 
 def identify_cluster(

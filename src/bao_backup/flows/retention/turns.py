@@ -14,8 +14,9 @@ from bao_backup.flows.storage.read import Readable, map_concurrently, read_recei
 
 _MAX_NAMED_CLUSTERS = 4
 _HINT = (
-    "try again with a document whose servers are up and unsealed, or give the --cluster-id of your"
-    " cluster; bao-backup show prints the ID in one of its backups"
+    "try again with a document whose servers are up and unsealed, or give prune or copy the"
+    " --cluster-id of your cluster, never a neighbour's; bao-backup show prints the ID in a backup that you"
+    " know to be yours"
 )
 
 
