@@ -47,7 +47,7 @@ class Site:
         (self.world.target / pin_key(key, until)).write_text(json.dumps({"automatic": automatic}))
         return {key, f"{key}.json", pin_key(key, until)}
 
-    def copy(self, *faults, target=TAGGED, since=None, routine=False, source=None):
+    def copy(self, *faults, target=TAGGED, since=None, routine=False, source=None, name=None):
         """Copy, and return the outcome. `calls` then has the requests to the bucket."""
         folder, credentials = parse_target_url(self.world.target.as_uri()), CredentialFiles()
         source = source or OpenTarget(open_store(folder, {}), folder, credentials)
@@ -55,7 +55,7 @@ class Site:
         self.calls = store.calls
         request = CopyRequest(
             SelectedBackups(source, "default", "prod"),
-            OpenTarget(store, target, credentials),
+            OpenTarget(store, target, credentials, name=name),
             Selection(since=since),
             routine=routine,
         )
@@ -286,3 +286,10 @@ def test_an_automatic_pin_fails_a_copy_if_the_source_does_not_keep_the_backup_ei
     if original == "lost":
         source.store.delete(site.keys[0])
     assert isinstance(site.copy(target=untagged, source=source).error, PinNotExemptError) is fails
+
+
+@pytest.mark.parametrize(("name", "option"), [("far", "--target-name far"), (None, "--target URL")])
+def test_the_printed_rule_is_for_the_destination_and_not_for_the_primary_target(site, name, option):
+    site.bucket.facts = StoreFacts(lifecycle=(ExpiryRule(days=30),))
+    site.pin(site.keys[0])
+    assert f"policy lifecycle {option}" in site.copy(name=name).error.hint

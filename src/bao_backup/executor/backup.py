@@ -132,7 +132,8 @@ def execute_backup(
             with_warnings = replace(completed, warnings=warnings + diagnosis.warnings)
             result = _finish_backup(settings, with_warnings, diagnosis, store, bao, context, trusted)
             # After retention, which must not wait for a store that fails to tag.
-            target = ListedTarget(store, settings.target, diagnosis.backups)
+            option = ("--target-name", settings.fallback) if settings.fallback else ()
+            target = ListedTarget(store, settings.target, diagnosis.backups, option=option)
             result = _check_protection(result, completed.receipt, target, context)
             expiries = (
                 *bao.lifetimes().expiries,

@@ -17,7 +17,7 @@ from bao_backup.core.check.report import (
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.policies.lifecycle import CENTURY_PREFIX
-from bao_backup.core.retention.holds import PIN_EXEMPTION_HINT, can_exempt_pin, rule_deletes_before
+from bao_backup.core.retention.holds import can_exempt_pin, pin_exemption_hint, rule_deletes_before
 from bao_backup.core.retention.policy import KEEP_PERIODS, ClassPolicy, RetentionPolicy, deletes_backups
 from bao_backup.core.storage.facts import (
     NO_DEFAULT_LOCK,
@@ -197,7 +197,7 @@ def _lifecycle_risks(rules: Sequence[ExpiryRule], expected: StoreExpectations) -
             problem = "restoring a recent backup would have to wait for hours"
             yield problem, f"set the rule to archive after {_RECENT_DAYS} days or more"
         for backup in _unprotected_pins(rule, expected):
-            yield f"this also affects the pinned backup {backup.key}", PIN_EXEMPTION_HINT
+            yield f"this also affects the pinned backup {backup.key}", pin_exemption_hint()
         for conflict in _retention_conflicts(rule, expected):
             yield conflict, _CONFLICT_REMEDY
 
@@ -235,7 +235,7 @@ def describe_lifecycle_conflicts(
         for conflict in _retention_conflicts(rule, expected):
             yield f"in the store's lifecycle rules, {rule.description}, but {conflict}: {_CONFLICT_REMEDY}"
         if backup := next(_unprotected_pins(rule, expected), None):
-            yield f"{rule.description}, despite the pin of {backup.key}: {PIN_EXEMPTION_HINT}"
+            yield f"{rule.description}, despite the pin of {backup.key}: {pin_exemption_hint()}"
 
 
 def _retention_conflicts(rule: ExpiryRule, expected: StoreExpectations) -> Iterator[str]:

@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.storage import PinNotExemptError
-from bao_backup.core.retention.holds import PIN_EXEMPTION_HINT, can_exempt_pin, rule_deletes_before
+from bao_backup.core.retention.holds import can_exempt_pin, pin_exemption_hint, rule_deletes_before
 from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, ExpiryRule
 
 _EXPIRING = {EXPIRY_TAG: EXPIRY_TAG_EXPIRES}
@@ -53,6 +53,8 @@ class ExemptionAttempt(NamedTuple):
     failure: str | None
     #: The backup's tags, or else its target's. None if both are unknown.
     tags: Mapping[str, str] | None
+    #: Selects the target in a printed command, if the user's own options do not.
+    target_option: tuple[str, ...] = ()
 
 
 def judge_exemption(attempt: ExemptionAttempt, lifecycle: Lifecycle) -> Exemption:
@@ -72,7 +74,7 @@ def judge_exemption(attempt: ExemptionAttempt, lifecycle: Lifecycle) -> Exemptio
         if can_exempt and not failure:
             continue
         if rule.tags <= likely_tags.items() and not rule.has_unknown_condition:
-            hint = None if can_exempt else PIN_EXEMPTION_HINT
+            hint = None if can_exempt else pin_exemption_hint(attempt.target_option)
             return _endangered(attempt, f"{rule.description}, despite the pin{failure}", hint)
         # The backup may be from a time when the target had our tag.
         if rule.tags <= {**tags, **_EXPIRING}.items():
@@ -88,7 +90,7 @@ def judge_exemption(attempt: ExemptionAttempt, lifecycle: Lifecycle) -> Exemptio
         return Exemption(is_safe)
     warning = (
         f"the store's lifecycle rules are unknown: {lifecycle.unknown_reason}. If one expires backups, the "
-        f"pin does not stop it{failure}; in that case: {PIN_EXEMPTION_HINT}"
+        f"pin does not stop it{failure}; in that case: {pin_exemption_hint(attempt.target_option)}"
     )
     return Exemption(False, warning)
 

@@ -7,10 +7,11 @@ A store's lifecycle rules do not know about holds. `rule_deletes_before` and `ca
 such a rule may endanger a pinned backup.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 from enum import StrEnum
 
+from bao_backup.core import shell
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key
@@ -31,14 +32,6 @@ MARKS_BY_RELEASE: dict[str, frozenset[str]] = {
 }
 #: How long a release outlives its backup: for the next copy, and for a yearly report.
 RELEASE_RETENTION = timedelta(days=400)
-
-#: How to exempt pinned backups from a lifecycle rule.
-PIN_EXEMPTION_HINT = (
-    f"on S3 and Azure, set the tag {EXPIRY_TAG}: "
-    f'"{EXPIRY_TAG_EXPIRES}" in the target\'s tags, and use the rule of '
-    "bao-backup policy lifecycle; on Google Cloud, pin without --until, unless the bucket has a "
-    "hierarchical namespace; or remove the rule, or download the backup"
-)
 
 
 class Pin(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -191,6 +184,19 @@ def rule_deletes_before(rule: ExpiryRule, backup: StoredBackup, until: datetime)
     if rule.created_before:
         return expires_earlier and backup.modified.isoformat() < rule.created_before
     return expires_earlier and rule.date < until.isoformat()
+
+
+def pin_exemption_hint(target_option: Sequence[str] = ()) -> str:
+    """Say how to exempt pinned backups from a lifecycle rule.
+
+    `target_option` selects the rule's target. Without it, the printed rule would go to the primary's bucket.
+    """
+    command = shell.join(("bao-backup", "policy", "lifecycle", *target_option))
+    return (
+        f'on S3 and Azure, set the tag {EXPIRY_TAG}: "{EXPIRY_TAG_EXPIRES}" in the target\'s tags, and '
+        f"replace the rule with that of {command}; on Google Cloud, pin without --until, unless the bucket "
+        "has a hierarchical namespace; or remove the rule, or download the backup"
+    )
 
 
 def can_exempt_pin(rule: ExpiryRule, until: datetime) -> bool:

@@ -292,7 +292,8 @@ def _exempt_pinned_copies(route: Route, context: RunContext, *, has_new_pin: boo
         copies, failure = list_backups(destination, route.source.prefix), None
     except StorageError as error:
         copies, failure = route.backups, error
-    listed = ListedTarget(destination.store, destination.target, copies, has_new_pin, failure)
+    option = ("--target-name", destination.name) if destination.name else ("--target", "URL")
+    listed = ListedTarget(destination.store, destination.target, copies, has_new_pin, failure, option)
     return exempt_all_pinned(listed, context, source)
 
 

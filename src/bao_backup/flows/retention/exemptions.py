@@ -59,6 +59,8 @@ class ListedTarget(NamedTuple):
     #: Set if the store has failed, so that nothing is exempted. If it could not be listed, `backups` are the
     #: originals of its copies.
     error: StorageError | None = None
+    #: Selects it in a printed command, if the user's own options do not.
+    option: tuple[str, ...] = ()
 
 
 class Unexempted(NamedTuple):
@@ -178,7 +180,9 @@ def _exempt_and_judge(
         except StorageError as caught:
             error = caught
     failure = _describe_failure(error) if error and is_due else None
-    attempt = ExemptionAttempt(f"{store.location}/{backup.key}", until, is_exempt, failure, tags)
+    attempt = ExemptionAttempt(
+        f"{store.location}/{backup.key}", until, is_exempt, failure, tags, target.option
+    )
     exemption = judge_exemption(attempt, lifecycle)
     if error and not exemption.error:
         return Exemption(False, describe_unexempted(store, error)), error
