@@ -1,7 +1,6 @@
 """If the primary target refuses a restore's safety backup, the hint leads to a fallback."""
 
 import re
-import shutil
 
 from tests.cli.commands.restore.world import NEW, OLD, RestoreWorld
 from tests.cli.commands.test_reading_targets import targets  # noqa: F401 - a fixture
@@ -13,7 +12,6 @@ from bao_backup.core.errors.storage import StorageDeniedError
 def test_the_hinted_fallback_takes_the_safety_backup(command, world, server, targets, monkeypatch):  # noqa: F811
     site = RestoreWorld(world, server, command)
     near, _ = targets()
-    shutil.copytree(world.target, near.target, dirs_exist_ok=True)
     put = FolderStore.put
 
     def refusing_put(store, key, *arguments, **options):
@@ -24,6 +22,7 @@ def test_the_hinted_fallback_takes_the_safety_backup(command, world, server, tar
     monkeypatch.setattr(FolderStore, "put", refusing_put)
     refused = command("restore", "--latest", "--yes")
     assert ("SafetyBackupFailed" in refused.err, site.data["x"]) == (True, NEW)
-    option = re.search(r"--target-name \w+|--no-safety-backup", refused.error_line)[0]
-    assert (command("restore", "--latest", "--yes", *option.split()).code, site.data["x"]) == (0, OLD)
-    assert any("pre-restore" in name for name in near.files())
+    name, backup_id = re.search(r"copy --into (\w+).* ID, (\w+)", refused.error_line).groups()
+    assert command("copy", "--into", name).code == 0
+    assert (command("restore", backup_id, "--yes", "--target-name", name).code, site.data["x"]) == (0, OLD)
+    assert any("pre-restore" in key for key in near.files())

@@ -7,7 +7,7 @@ from datetime import datetime
 from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.backups import StoredBackup, Trigger
 from bao_backup.core.catalog.listing import build_catalog
-from bao_backup.core.catalog.names import PRE_RESTORE_KIND, backup_key, is_encrypted, short_id
+from bao_backup.core.catalog.names import PRE_RESTORE_KIND, backup_key, display_id, is_encrypted, short_id
 from bao_backup.core.catalog.plaintext import PlaintextRule
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.keys import IdentityError
@@ -173,7 +173,7 @@ class SafetyBackup:
             raise
         except BaoBackupError as error:
             raise SafetyBackupError(
-                _describe_action(proposal), str(error), hint=self._hint_for(error)
+                _describe_action(proposal), str(error), hint=self._hint_for(error, proposal)
             ) from error
         finally:
             self.warnings += tuple(f"safety backup: {warning}" for warning in flow.warnings)
@@ -181,14 +181,21 @@ class SafetyBackup:
             raise self._second_start_error()
         self._context.reporter.report(f"the safety backup is {self.key}")
 
-    def _hint_for(self, error: BaoBackupError) -> str:
+    def _hint_for(self, error: BaoBackupError, proposal: Proposal) -> str:
         """Offer a fallback target before going without a safety backup, if the store is at fault."""
         others = self._settings.other_sources
         names = [other.name for other in others if other.fallback and other.location != self._settings.safety]
         hint = SafetyBackupError.default_hint
-        if names and isinstance(error, StorageError):
-            return f"use the fallback target with --target-name {names[0]}; otherwise {hint}"
-        return hint
+        if not (names and isinstance(error, StorageError)):
+            return hint
+        use_fallback = f"use the fallback target with --target-name {names[0]}"
+        if self._settings.choice.file:
+            return f"{use_fallback}; otherwise {hint}"
+        # The fallback's newest backup may be an older one.
+        return (
+            f"copy what the fallback lacks with bao-backup copy --into {names[0]}; then {use_fallback}, "
+            f"and select the backup by its ID, {display_id(proposal.stored.key)}; otherwise {hint}"
+        )
 
     def _second_start_error(self) -> RestoreUnknownError:
         why = f"another start of this run took the safety backup {self.key}, and may have sent the snapshot"
