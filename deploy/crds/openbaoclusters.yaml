@@ -1658,6 +1658,7 @@ spec:
                           description: 'Has no effect here: use target.encryption.'
                           type: object
                           nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
                           properties:
                             recipients:
                               description: Refused, unless the primary target encrypts.
@@ -2393,6 +2394,7 @@ spec:
                             description: 'Has no effect here: use target.encryption.'
                             type: object
                             nullable: true
+                            x-kubernetes-preserve-unknown-fields: true
                             properties:
                               recipients:
                                 description: Refused, unless the primary target encrypts.
@@ -2946,6 +2948,7 @@ spec:
                       description: 'Has no effect here: use target.encryption.'
                       type: object
                       nullable: true
+                      x-kubernetes-preserve-unknown-fields: true
                       properties:
                         recipients:
                           description: Refused, unless the primary target encrypts.

@@ -120,3 +120,16 @@ def test_a_syntax_error_stops_plain_backups_only_if_the_file_has_gained_encrypti
             changes = WatchedFiles(file, print).poll_changes()
             runtime.apply_documents(changes.contents, changes.errors, changes.locate, changes.unparsed)
             assert (state_of(runtime, UID), state_of(runtime, "default/other")) == (expected, RUNS)
+
+
+def test_each_file_with_a_syntax_error_is_judged_by_itself(site, tmp_path):
+    folder = tmp_path / "documents"
+    folder.mkdir()
+    texts = {name: yaml.safe_dump(site.document(name)) for name in ("bao", "other")}
+    with closing(site.runtime()) as runtime:
+        for mistakes in (("", ""), ("\tretention:", "\tencryption:")):
+            for (name, text), mistake in zip(texts.items(), mistakes, strict=True):
+                (folder / f"{name}.yaml").write_text(text + mistake)
+            changes = WatchedFiles(folder, print).poll_changes()
+            runtime.apply_documents(changes.contents, changes.errors, changes.locate, changes.unparsed)
+        assert (state_of(runtime, UID), state_of(runtime, "default/other")) == (RUNS, STOPPED)

@@ -20,8 +20,8 @@ class DocumentSet(NamedTuple):
     #: The problems of files that cannot be read, and of documents with a mistyped kind.
     errors: list[str]
     signatures: dict[str, Signature]
-    #: The text of the files that cannot be parsed.
-    unparsed: str
+    #: The text of each file that cannot be parsed.
+    unparsed: list[str]
 
     @property
     def warnings(self) -> list[str]:
@@ -120,7 +120,7 @@ class WatchedFiles:
             if document.has_mistyped_kind
             for text in _format_warnings(document)
         ]
-        return DocumentSet(documents, errors, signatures, "\n".join(unparsed))
+        return DocumentSet(documents, errors, signatures, unparsed)
 
 
 def _format_warnings(document: Document) -> list[str]:

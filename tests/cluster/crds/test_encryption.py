@@ -63,9 +63,16 @@ def test_an_empty_encryption_beside_the_target_is_applied_and_requests_nothing(a
 
 
 @pytest.mark.usefixtures("server")
-def test_a_misspelt_encryption_is_found_in_the_managed_fields_until_it_is_applied_no_more(apply):
-    misspelt = "spec.backup.target.encrytion"
-    assert apply({misspelt: ENCRYPTION}, "--server-side") == [misspelt]
+@pytest.mark.parametrize(
+    ("path", "value"),
+    [
+        ("spec.backup.target.encrytion", ENCRYPTION),
+        ("spec.backup.target.recipients", ENCRYPTION["recipients"]),
+        ("spec.backup.encryption", {"publicKeys": ENCRYPTION["recipients"]}),
+    ],
+)
+def test_a_misspelt_encryption_is_unmet_until_it_is_applied_no_more(apply, path, value):
+    assert apply({path: value}, "--server-side") == [path]
     assert apply({}, "--server-side") == []
 
 

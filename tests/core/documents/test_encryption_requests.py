@@ -3,7 +3,7 @@
 import pytest
 from tests.core.documents.samples import document
 
-from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.documents.cluster import find_encryption_problems, parse_cluster
 from bao_backup.core.documents.encryption_requests import find_variable_request, unmet_requests
 
 RECIPIENT = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p"
@@ -24,6 +24,11 @@ def unmet_paths(changes):
         ("spec.Encryption", ENCRYPTION),
         ("spec.encryption", {"recipients": RECIPIENT}),
         ("spec.encryption", {"recipients": ["${RECIPIENT}"]}),
+        ("spec.encryption", {"recipient": RECIPIENT}),
+        ("spec.encryption", {"publicKeys": [RECIPIENT]}),
+        ("spec.encryption", RECIPIENT),
+        ("spec.encrytion", ENCRYPTION),
+        ("spec.target", {"encryption": RECIPIENT}),
         ("spec.restore.encryption", ENCRYPTION),
         ("spec.backup.encryption", ENCRYPTION),
         ("spec.backup.retention.encryption", ENCRYPTION),
@@ -58,6 +63,12 @@ def test_a_misplaced_encryption_with_recipients_is_unmet_unless_the_target_encry
 )
 def test_an_empty_field_or_one_of_another_tool_requests_nothing(path, value):
     assert unmet_paths({path: value}) == []
+
+
+def test_an_encryption_beside_a_secondary_target_suggests_that_target():
+    secondary = {"name": "far", "target": {"bucket": "far"}, "encryption": ENCRYPTION}
+    [problem] = find_encryption_problems(document({"spec.backup.secondaryTargets": [secondary]}))
+    assert "spec.backup.secondaryTargets[0].target.encryption" in problem.expected
 
 
 @pytest.mark.parametrize(

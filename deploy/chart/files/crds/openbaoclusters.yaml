@@ -1572,6 +1572,7 @@ spec:
                         description: 'Has no effect here: use target.encryption.'
                         type: object
                         nullable: true
+                        x-kubernetes-preserve-unknown-fields: true
                         properties:
                           recipients:
                             description: Refused, unless the primary target encrypts.
@@ -2266,6 +2267,7 @@ spec:
                           description: 'Has no effect here: use target.encryption.'
                           type: object
                           nullable: true
+                          x-kubernetes-preserve-unknown-fields: true
                           properties:
                             recipients:
                               description: Refused, unless the primary target encrypts.
@@ -2790,6 +2792,7 @@ spec:
                     description: 'Has no effect here: use target.encryption.'
                     type: object
                     nullable: true
+                    x-kubernetes-preserve-unknown-fields: true
                     properties:
                       recipients:
                         description: Refused, unless the primary target encrypts.

@@ -1,5 +1,6 @@
 """The embedded manager's documents. Each cluster's last valid document stays in effect."""
 
+import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -10,11 +11,13 @@ from bao_backup.core.documents.cluster import (
     find_encryption_problems,
     parse_cluster,
 )
-from bao_backup.core.documents.ignored import find_target_encryption, find_unparsed_encryption
+from bao_backup.core.documents.encryption_requests import EncryptionRequest
+from bao_backup.core.documents.ignored import find_target_encryption, has_gained_encryption
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 
 #: Adds file and line to the problems of a document.
 Locate = Callable[[Mapping[str, Any], Sequence[Problem]], Sequence[Problem]]
+_UNPARSED_REQUEST = EncryptionRequest("encryption", "this field is new in a file that cannot be parsed")
 
 
 class ClusterEntry(NamedTuple):
@@ -55,14 +58,14 @@ class ClusterDocuments:
         contents: Iterable[Mapping[str, Any]],
         file_problems: Iterable[str],
         locate: Locate | None = None,
-        unparsed: str = "",
+        unparsed: Iterable[str] = (),
     ) -> set[str]:
         """Replace all documents with `contents`, and return the uids of the clusters that changed.
 
         `file_problems` describes the configuration files that could not be read. While there are any, a
         cluster that is missing from `contents` is kept and gets these problems, because it may be defined in
-        such a file. `locate` adds the file and line to the problems of a document. `unparsed` is the text of
-        the files that have syntax errors.
+        such a file. `locate` adds the file and line to the problems of a document. `unparsed` has the text of
+        each file with a syntax error.
         """
         previous = self.entries
         clusters = [content for content in contents if content.get("kind") == CLUSTER_KIND]
@@ -79,8 +82,9 @@ class ClusterDocuments:
             if entry.problems and locate:
                 entry = entry._replace(problems=tuple(locate(content, entry.problems)))
             other = entries.get(uid, entry)
-            if other is not entry:  # either of two documents for one cluster may request encryption
-                entry = entry._replace(stray_encryption=(*other.stray_encryption, *entry.stray_encryption))
+            # Either of two documents for one cluster may request encryption.
+            requests = dict.fromkeys((*other.stray_encryption, *entry.stray_encryption))
+            entry = entry._replace(stray_encryption=tuple(requests))
             if (other.namespace, other.name) != (entry.namespace, entry.name):
                 message = (
                     f"{other.namespace}/{other.name}: this document is ignored, because"
@@ -90,12 +94,12 @@ class ClusterDocuments:
             entries[uid] = entry
         if self.file_problems:
             problems = tuple(Problem("file", message) for message in self.file_problems)
-            kept = {uid: previous[uid] for uid in previous.keys() - entries.keys()}
-            requests = find_unparsed_encryption(unparsed, (entry.content for entry in kept.values()))
-            for uid, entry in kept.items():
-                entries[uid] = entry._replace(
-                    problems=problems, stray_encryption=requests or entry.stray_encryption
-                )
+            kept = {
+                uid: previous[uid]._replace(problems=problems) for uid in previous.keys() - entries.keys()
+            }
+            for text in unparsed:
+                kept |= _with_unparsed_request(kept, text)
+            entries |= kept
         self.entries = entries
         uids = previous.keys() | entries.keys()
         return {uid for uid in uids if previous.get(uid) != entries.get(uid)}
@@ -144,6 +148,18 @@ class ClusterDocuments:
         document = parse_cluster(content, strict=True)
         self._check(document)
         return document
+
+
+def _with_unparsed_request(kept: Mapping[str, ClusterEntry], text: str) -> dict[str, ClusterEntry]:
+    """Return the clusters of a file that cannot be parsed, with a request, if it has gained `encryption`.
+
+    A cluster belongs to the file if `text` mentions its name and its namespace.
+    """
+    words = {"default", *re.findall(r"[\w.-]+", text)}
+    in_file = {uid: entry for uid, entry in kept.items() if {entry.namespace, entry.name} <= words}
+    if not has_gained_encryption(text, (entry.content for entry in in_file.values())):
+        return {}
+    return {uid: entry._replace(stray_encryption=(_UNPARSED_REQUEST,)) for uid, entry in in_file.items()}
 
 
 def _namespace_and_name(content: Mapping[str, Any]) -> tuple[str, str]:

@@ -3,7 +3,7 @@
 import asyncio
 import json
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -118,7 +118,7 @@ class LocalRuntime:
         contents: list[dict[str, Any]],
         file_problems: list[str],
         locate: Locate | None = None,
-        unparsed: str = "",
+        unparsed: Iterable[str] = (),
     ) -> set[str]:
         """Replace the managed documents with these, and return the uids of the clusters that changed."""
         previous_uids = set(self.documents.entries)

@@ -22,8 +22,8 @@ _SIMILAR_NAME_PATTERN = re.compile(r"(?:OPEN)?BAO.*(?:ENC|RECIP|AGE).*", re.IGNO
 class EncryptionRequest(Problem, frozen=True):
     """A setting that has no effect, but clearly asks for encrypted backups."""
 
-    #: The name of the only target that it is meant for. None: every target.
-    target_name: str | None = None
+    #: The names of the targets that it is not meant for. A request may have renamed its own target.
+    other_targets: frozenset[str] = frozenset()
 
 
 def find_variable_request(environment: Mapping[str, str]) -> tuple[Problem, ...]:
@@ -52,7 +52,7 @@ def unmet_requests(target: Target, problems: Iterable[Problem], name: str = PRIM
     requests = dict.fromkeys(
         problem
         for problem in problems
-        if isinstance(problem, EncryptionRequest) and problem.target_name in {None, name}
+        if isinstance(problem, EncryptionRequest) and name not in problem.other_targets
     )
     return () if target.recipients else tuple(requests)
 

@@ -16,7 +16,7 @@ from bao_backup.core.documents.encryption import EncryptionSpec, mentions_key, p
 from bao_backup.core.documents.encryption_requests import EncryptionRequest
 from bao_backup.core.documents.schema.parsing import field_path, list_item_types, nested_part_types
 from bao_backup.core.documents.schema.part import DocumentPart
-from bao_backup.core.documents.secondary_targets import COPY
+from bao_backup.core.documents.secondary_targets import COPY, PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import Problem
@@ -37,9 +37,7 @@ _IGNORED_RESTORE_FIELDS = (
     "spec.source.maxSnapshotSizeBytes",
 )
 
-_IGNORED_ENCRYPTION_MESSAGE = (
-    'this field is ignored, so it encrypts nothing. Did you mean "spec.backup.target.encryption"?'
-)
+_SECONDARY_PATTERN = re.compile(r"spec\.backup\.(?:copy|secondaryTargets\[\d+\])")
 _EMPTY_ENCRYPTION_MESSAGE = (
     "this field is empty and is ignored; list public keys under recipients, or remove it"
 )
@@ -123,31 +121,28 @@ def find_target_encryption(content: Mapping[str, object], why: str) -> Iterator[
     `why` says what keeps the field from taking effect.
     """
     backup = _value_at(content, "spec.backup")
-    # All targets inherit the recipients of the primary one.
-    owners: list[tuple[str, object, str | None]] = [
-        ("spec.backup", backup, None),
-        ("spec.backup.copy", _value_at(backup, "copy"), COPY),
-    ]
+    owners = [("spec.backup", backup, PRIMARY), ("spec.backup.copy", _value_at(backup, "copy"), COPY)]
     secondaries = _value_at(backup, "secondaryTargets")
     if isinstance(secondaries, list):
         owners += (
             (f"spec.backup.secondaryTargets[{index}]", secondary, str(_value_at(secondary, "name")))
             for index, secondary in enumerate(secondaries)
         )
-    for path, owner, target_name in owners:
+    names = frozenset(name for _, owner, name in owners if owner)
+    for path, owner, name in owners:
         if _value_at(owner, "target.encryption") is not None:
-            yield EncryptionRequest(f"{path}.target.encryption", why, target_name)
+            # All targets inherit the recipients of the primary one.
+            other_targets = frozenset() if name == PRIMARY else names - {name}
+            yield EncryptionRequest(f"{path}.target.encryption", why, other_targets)
 
 
-def find_unparsed_encryption(text: str, in_effect: Iterable[object]) -> tuple[Problem, ...]:
-    """Return a request if files that cannot be parsed have gained an `encryption`.
+def has_gained_encryption(text: str, in_effect: Iterable[object]) -> bool:
+    """Whether the text of a file that cannot be parsed has an `encryption` that its last valid version lacks.
 
-    `text` is their content, and `in_effect` has the raw documents that stay in effect in their place.
+    `in_effect` has the raw documents of that version.
     """
     written = _ENCRYPTION_WORD_PATTERN.findall(_COMMENT_PATTERN.sub("", text))
-    known = _ENCRYPTION_WORD_PATTERN.findall(str(list(in_effect)))
-    request = EncryptionRequest("encryption", "this field is new in a file that cannot be parsed")
-    return (request,) if len(written) > len(known) else ()
+    return len(written) > len(_ENCRYPTION_WORD_PATTERN.findall(str(list(in_effect))))
 
 
 def find_ignored_encryption(
@@ -165,10 +160,10 @@ def find_ignored_encryption(
         if name in _GENERATED_FIELDS:
             continue
         if name not in parts:
-            if _requests_encryption(str(name), value) or _is_misspelt_request(path, str(name), value):
-                yield EncryptionRequest(field, _IGNORED_ENCRYPTION_MESSAGE)
+            if _requests_encryption(str(name), value) or _is_misnamed_request(path, str(name), value):
+                yield EncryptionRequest(field, _describe_ignored(path))
             elif _looks_like_encryption_field(str(name)[:_MAX_NAME_LENGTH]) or _has_recipients(value):
-                yield Problem(field, _IGNORED_ENCRYPTION_MESSAGE)
+                yield Problem(field, _describe_ignored(path))
         elif part_type is Target and name == "encryption" and value is None:
             yield Problem(field, _EMPTY_ENCRYPTION_MESSAGE)
         elif (nested_type := parts[name]) and isinstance(value, Mapping):
@@ -178,7 +173,7 @@ def find_ignored_encryption(
                 _ENCRYPTION_VARIABLE_PATTERN.search(str(key)) and _has_recipients(text)
                 for key, text in value.items()
             ):
-                yield Problem(field, _IGNORED_ENCRYPTION_MESSAGE.replace("this field", "a recipient here"))
+                yield Problem(field, _describe_ignored(path, "a recipient here"))
         elif isinstance(value, list | tuple):
             for index, item in enumerate(value):
                 yield from _find_ignored_encryption_in_item(
@@ -200,29 +195,43 @@ def _find_ignored_encryption_in_item(
         and ".env[" in path
         and _ENCRYPTION_VARIABLE_PATTERN.search(str(item.get("name")))
     ):
-        yield Problem(path, _IGNORED_ENCRYPTION_MESSAGE.replace("this field", "this variable"))
+        yield Problem(path, _describe_ignored(path, "this variable"))
+
+
+def _describe_ignored(path: str, subject: str = "this field") -> str:
+    """Return the message for a setting below `path`, which suggests the nearest target's `encryption`."""
+    secondary = _SECONDARY_PATTERN.match(path)
+    owner = secondary[0] if secondary else "spec.backup"
+    return f'{subject} is ignored, so it encrypts nothing. Did you mean "{owner}.target.encryption"?'
 
 
 def _requests_encryption(name: str, value: object, *, nested: bool = False) -> bool:
-    """Whether an unknown field is, or contains, an `encryption` with `recipients`.
+    """Whether an unknown field is, or contains, an `encryption` with a public key or with `recipients`.
 
     A `nested` one may be another tool's, so it counts only with a key. `selfInit.requests` are data that the
     OpenBao operator sends to the server.
     """
+    if _is_spelt_like_encryption(name[:_MAX_NAME_LENGTH]):
+        return mentions_key(str(value)) or (not nested and bool(_value_at(value, "recipients")))
+    if isinstance(value, Mapping):
+        return any(_requests_encryption(str(key), item, nested=True) for key, item in value.items())
     if isinstance(value, list | tuple):
         return name != "requests" and any(_requests_encryption(name, item, nested=nested) for item in value)
-    if not isinstance(value, Mapping):
-        return False
-    if name.lower() == "encryption" and (recipients := value.get("recipients")):
-        return not nested or mentions_key(str(recipients))
-    return any(_requests_encryption(str(key), item, nested=True) for key, item in value.items())
+    return False
 
 
-def _is_misspelt_request(path: str, name: str, value: object) -> bool:
-    """Whether an unknown field has recipients under a similar name, where no other tool has fields."""
-    if not (path.startswith("spec.backup") and _looks_like_encryption_field(name[:_MAX_NAME_LENGTH])):
-        return False
-    return bool(_value_at(value, "recipients")) or mentions_key(str(value))
+def _is_misnamed_request(path: str, name: str, value: object) -> bool:
+    """Whether an unknown field has a public key under a related name, where no other tool has fields."""
+    return (
+        path.startswith("spec.backup")
+        and _looks_like_encryption_field(name[:_MAX_NAME_LENGTH])
+        and mentions_key(str(value))
+    )
+
+
+@lru_cache(maxsize=1024)
+def _is_spelt_like_encryption(name: str) -> bool:
+    return bool(get_close_matches(name.lower(), ("encryption",), cutoff=0.8))
 
 
 @lru_cache(maxsize=1024)
@@ -241,7 +250,6 @@ def _has_recipients(value: object) -> bool:
     if isinstance(value, str):
         return _AGE_KEY_PATTERN.search(value) is not None
     if isinstance(value, Mapping):
-        encryption = value.get("encryption")
-        has_recipients_field = isinstance(encryption, Mapping) and "recipients" in encryption
+        has_recipients_field = _value_at(value, "encryption.recipients") is not None
         return has_recipients_field or any(map(_has_recipients, value.values()))
     return isinstance(value, list | tuple) and any(map(_has_recipients, value))

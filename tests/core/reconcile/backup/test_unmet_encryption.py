@@ -51,6 +51,15 @@ def test_a_mistake_stops_nothing_if_no_plain_target_was_meant_to_encrypt(added):
     assert copied_to(world) == ["vaulted"]
 
 
+def test_a_secondary_that_the_rejected_edit_also_renames_gets_no_copy():
+    world = World(secondaryTargets=[VAULTED, NEAR])
+    edit(world, secondaryTargets=[encrypting(VAULTED) | {"name": "renamed"}, NEAR])
+    world.until(at("01:00"))
+    finish(world)
+    end_task(world)
+    assert copied_to(world) == ["near"]
+
+
 def test_a_slot_skips_the_fallback_with_a_mistyped_recipient():
     world = World(secondaryTargets=[NEAR, FAR])
     edit(world, secondaryTargets=[encrypting(NEAR), FAR])

@@ -16,6 +16,8 @@ _PRUNED_MESSAGE = (
     "this field was applied, but the installed CRD dropped it; apply the document again, either with the CRD "
     "of bao-backup or without the field"
 )
+#: Stands in for a value that the API server has pruned.
+_ANY_KEY = "ssh-ed25519 AAAA"
 
 
 class AppliedEncryption(NamedTuple):
@@ -54,16 +56,16 @@ def _find_in_managed_fields(body: JsonObject) -> Iterator[Problem]:
 
 
 def _outline_pruned_recipients(fields: JsonObject, stored: object) -> dict[str, object]:
-    """Return a document with only the `recipients` that a `fieldsV1` names and the stored object lacks.
+    """Return a document with only the recipients that a `fieldsV1` names and the stored object lacks.
 
-    Their values are lost, so each is True.
+    Their values are lost, so each is assumed to be a key.
     """
     stored_fields = stored if isinstance(stored, dict) else {}
     outline: dict[str, object] = {}
     for key, nested_fields in fields.items():
         name = key.removeprefix("f:")
-        if name == "recipients" and name not in stored_fields:
-            outline[name] = True
+        if name in {"recipient", "recipients"} and name not in stored_fields:
+            outline[name] = _ANY_KEY
         elif nested := _outline_pruned_recipients(nested_fields, stored_fields.get(name)):
             outline[name] = nested
     return outline

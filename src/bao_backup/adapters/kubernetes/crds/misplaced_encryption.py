@@ -10,6 +10,7 @@ MISPLACED_ENCRYPTION: Schema = {
     "description": "Has no effect here: use target.encryption.",
     "type": "object",
     "nullable": True,
+    "x-kubernetes-preserve-unknown-fields": True,  # the manager finds a key under any other name
     "properties": {
         "recipients": {
             "description": "Refused, unless the primary target encrypts.",
