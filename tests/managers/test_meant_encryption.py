@@ -133,3 +133,14 @@ def test_each_file_with_a_syntax_error_is_judged_by_itself(site, tmp_path):
             changes = WatchedFiles(folder, print).poll_changes()
             runtime.apply_documents(changes.contents, changes.errors, changes.locate, changes.unparsed)
         assert (state_of(runtime, UID), state_of(runtime, "default/other")) == (RUNS, STOPPED)
+
+
+@pytest.mark.parametrize(("fields", "state"), [({"encryption": ENCRYPTION}, STOPPED), ({}, RUNS)])
+def test_a_mistyped_kind_stops_plain_backups_only_with_encryption(site, tmp_path, fields, state):
+    file = tmp_path / "mistyped.yaml"
+    file.write_text(yaml.safe_dump(with_target(site, **fields) | {"kind": "OpenbaoCluster"}))
+    changes = WatchedFiles(file, print).poll_changes()
+    with closing(site.runtime()) as runtime:
+        runtime.apply_documents([site.document()], [])
+        runtime.apply_documents(changes.contents, changes.errors, changes.locate, changes.unparsed)
+        assert state_of(runtime, UID) == state

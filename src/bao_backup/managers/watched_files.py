@@ -20,7 +20,7 @@ class DocumentSet(NamedTuple):
     #: The problems of files that cannot be read, and of documents with a mistyped kind.
     errors: list[str]
     signatures: dict[str, Signature]
-    #: The text of each file that cannot be parsed.
+    #: The text of each file that cannot be parsed, and of each document with a mistyped kind.
     unparsed: list[str]
 
     @property
@@ -114,12 +114,10 @@ class WatchedFiles:
                 with suppress(ConfigurationError):  # `errors` has the reason
                     unparsed.append(read_text(file, f"read {file}", limit=MAX_DOCUMENT_BYTES))
         # Like an unreadable file, a mistyped kind may hide a cluster, which must stay in effect.
-        errors += [
-            text
-            for document in documents
-            if document.has_mistyped_kind
-            for text in _format_warnings(document)
-        ]
+        for document in documents:
+            if document.has_mistyped_kind:
+                errors += _format_warnings(document)
+                unparsed.append(str(document.content))
         return DocumentSet(documents, errors, signatures, unparsed)
 
 
