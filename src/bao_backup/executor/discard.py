@@ -20,6 +20,7 @@ from bao_backup.core.catalog.listing import find_forms, is_broken
 from bao_backup.core.catalog.name_matching import find_backups, is_id_prefix
 from bao_backup.core.catalog.names import (
     BREAK_GLASS_KIND,
+    EXPLICIT_ONLY_KINDS,
     PRE_RESTORE_KIND,
     display_id,
     is_encrypted,
@@ -36,6 +37,7 @@ from bao_backup.core.errors.storage import (
     ObjectChangedError,
     ObjectLockedError,
     ObjectNotFoundError,
+    StorageDeniedError,
     StorageError,
 )
 from bao_backup.core.errors.verification import VerificationError
@@ -56,6 +58,7 @@ from bao_backup.flows.retention.discard import check_not_held, discard, suggest_
 from bao_backup.flows.retention.prune import BATCH_SIZE
 from bao_backup.flows.retention.verdicts import PolicyVerdicts
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.printed_target import folder_options
 from bao_backup.flows.storage.read import head_if_exists, read_small
 from bao_backup.flows.transfer.age import AGE_MAGIC
 from bao_backup.flows.verify.damage import CORRUPTION_ERRORS, find_content_damage
@@ -124,10 +127,12 @@ class Deletion(NamedTuple):
 
 
 class DiscardOutcome(NamedTuple):
-    """What `discard` deleted, and why it left the rest."""
+    """What `discard` deleted, or would delete, and why it leaves the rest."""
 
-    deleted: list[Deletion]
+    deletions: list[Deletion]
     errors: list[BaoBackupError]
+    #: The safety backups and break-glass copies that a filter leaves out, as a target's name and a key.
+    skipped: list[tuple[str, str]]
 
 
 def names_only_never_pruned(backups: Sequence[StoredBackup], names: Sequence[str]) -> bool:
@@ -146,30 +151,27 @@ def discard_backups(
     """Delete the requested backups, except those that are protected. Each of these has an error.
 
     `confirm` receives all deletions before the first one, and raises to prevent them. A name that matches no
-    backup raises before that. A failure of a store ends the deletions.
+    backup raises before that. A failure of a store ends only the deletions from that target.
     """
-    deletions, errors = plan_discard(request, context)
-    outcome = DiscardOutcome([], errors)
-    if not deletions:
-        return outcome
-    confirm(deletions)
-    try:
-        for target in request.targets:
-            # Oldest first, so that an interrupted command keeps the newest backups.
-            in_target = [deletion for deletion in reversed(deletions) if deletion.target is target]
-            for batch in batched(in_target, BATCH_SIZE, strict=False):
-                _delete_batch(request, batch, outcome, context)
-    except BaoBackupError as error:
-        errors.insert(0, error)
+    plan = plan_discard(request, context)
+    if not plan.deletions:
+        return plan
+    confirm(plan.deletions)
+    outcome = plan._replace(deletions=[])
+    for target in request.targets:
+        # Oldest first, so that an interrupted command keeps the newest backups.
+        in_target = [deletion for deletion in reversed(plan.deletions) if deletion.target is target]
+        _delete_from_target(request, in_target, outcome, context)
     return outcome
 
 
-def plan_discard(request: DiscardRequest, context: RunContext) -> tuple[list[Deletion], list[BaoBackupError]]:
-    """Check the requested backups in each target. Return the deletions, and the errors of the others."""
+def plan_discard(request: DiscardRequest, context: RunContext) -> DiscardOutcome:
+    """Check the requested backups in each target. Return the deletions, and why the others stay."""
     own_id = _ask_cluster_id(request, context)
     named_keys = {key for name in request.names for key in _resolve_name(request, name)}
     deletions: list[Deletion] = []
     errors: list[BaoBackupError] = []
+    skipped: list[tuple[str, str]] = []
     # A secondary target may have older backups than the primary one, and may not have received its marks yet.
     primary_marks = marked_backups(request.targets[0].backups(context.reporter), context.clock.now())
     # The next copy would replace the copies of a backup that stays in the primary target.
@@ -179,7 +181,7 @@ def plan_discard(request: DiscardRequest, context: RunContext) -> tuple[list[Del
         requested = (
             [backup for backup in backups if backup.key in named_keys]
             if request.names
-            else _select_by_filter(request, target, backups, own_id, context)
+            else _select_by_filter(request, target, own_id, skipped, context)
         )
         marked = [*primary_marks, *marked_backups(backups, context.clock.now())]
         policy = target.retention or RetentionPolicy()
@@ -201,25 +203,42 @@ def plan_discard(request: DiscardRequest, context: RunContext) -> tuple[list[Del
     if deletions:
         for why, count in Counter(error.why for error in errors).items():
             context.reporter.report(f"warning: keeping {format_count(count, 'backup')}: {why}")
-    return deletions, errors
+    return DiscardOutcome(deletions, errors, skipped)
 
 
 def _select_by_filter(
     request: DiscardRequest,
     target: SelectedBackups,
-    backups: Sequence[StoredBackup],
     own_id: str,
+    skipped: list[tuple[str, str]],
     context: RunContext,
 ) -> list[StoredBackup]:
     """Return the backups that the filter means in one target.
 
-    A clean-up does not mean those that are pinned in the first target. A period does, since it may cover a
-    leaked secret, so a pin then fails the command.
+    It means safety backups and break-glass copies only if it names their class. Otherwise, they are added to
+    `skipped`. A clean-up does not mean backups that are pinned in the first target. A period does, since it
+    may cover a leaked secret, so a pin then fails the command.
     """
-    matching = select_by_filter(target.store, backups, request.filter, target.trusted, context, own_id)
-    if request.filter.has_period or target is not request.targets[0]:
-        return matching
-    return [backup for backup in matching if not backup.is_pinned(context.clock.now())]
+    wanted, store = request.filter, target.store
+    skips_pinned = not wanted.has_period and target is request.targets[0]
+    selected, left_out, pinned = [], [], []
+    for backup in select_by_filter(store, target.backups(), wanted, target.trusted, context, own_id):
+        if backup.kind in EXPLICIT_ONLY_KINDS - {wanted.selection.kind}:
+            left_out.append(backup.id)
+            skipped.append((target.target_name, backup.key))
+        elif skips_pinned and backup.is_pinned(context.clock.now()):
+            pinned.append(backup.id)
+        else:
+            selected.append(backup)
+    if left_out and wanted.has_period:
+        context.reporter.report(
+            f"warning: keeping the period's safety backups and break-glass copies in {store.location}: "
+            f"{' '.join(left_out)}; to delete them, too, discard them by their IDs"
+        )
+    if pinned:
+        count = format_count(len(pinned), "pinned backup")
+        context.reporter.report(f"keeping {count} in {store.location}: {' '.join(pinned)}")
+    return selected
 
 
 def find_deleted_versions(deletions: Sequence[Deletion]) -> Iterator[str]:
@@ -358,6 +377,27 @@ def _find_last_good(
     return find_last_good(target.store, intact, unwanted, target.trusted, context.clock.now())
 
 
+def _delete_from_target(
+    request: DiscardRequest, deletions: Sequence[Deletion], outcome: DiscardOutcome, context: RunContext
+) -> None:
+    """Delete backups from one target, and add them to `outcome`. After a failure, name those that stay."""
+    earlier = len(outcome.deletions)
+    try:
+        for batch in batched(deletions, BATCH_SIZE, strict=False):
+            _delete_batch(request, batch, outcome, context)
+    except BaoBackupError as error:
+        target = deletions[0].target
+        deleted = {deletion.backup.key for deletion in outcome.deletions[earlier:]}
+        left = [deletion.backup.id for deletion in deletions if deletion.backup.key not in deleted]
+        context.reporter.report(f"warning: not discarded from {target.store.location}: {' '.join(left)}")
+        if isinstance(error, StorageDeniedError):
+            options = folder_options(target.target.target, target.prefix, "FOLDER")
+            good = ["--good"] if request.allow_good else []
+            command = shell.join(("bao-backup", "discard", *options, *good, *left))
+            error.hint += f"; or put other credentials, which may delete, in FOLDER, and run: {command}"
+        outcome.errors.insert(0, error)
+
+
 def _delete_batch(
     request: DiscardRequest, batch: Sequence[Deletion], outcome: DiscardOutcome, context: RunContext
 ) -> None:
@@ -365,6 +405,7 @@ def _delete_batch(
 
     The target is listed again, since the user may have taken long to confirm.
     """
+    context.cancellation.raise_if_cancelled()
     target = batch[0].target
     backups = replace(target, listed=None).backups()
     if last_good := _find_last_good(target, backups, batch, context):
@@ -394,7 +435,7 @@ def _delete_batch(
         except _REFUSALS as error:
             outcome.errors.append(error.detached())
         else:
-            outcome.deleted.append(deletion)
+            outcome.deletions.append(deletion)
             context.reporter.report(f"deleted {target.store.location}/{deletion.backup.key}")
 
 

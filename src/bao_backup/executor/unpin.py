@@ -59,9 +59,9 @@ def unpin(request: UnpinRequest, context: RunContext) -> list[str]:
     if request.targets:
         _release_copies(request, request.targets, others, context)
     if not (pinned or others.released):
-        where = f" in the target {selected.target_name}" if others.pinned else ""
+        why = f"the backup is not pinned in {selected.store.location}"
         hint = "bao-backup list shows which backups are pinned"
-        raise ConfigurationError(f"unpin {backup.key}", f"the backup is not pinned{where}", hint=hint)
+        raise ConfigurationError(f"unpin {backup.key}", why, hint=hint)
     return sorted(others.pinned)
 
 
@@ -102,7 +102,8 @@ def _release_copies(
     """Release the copied pins in each secondary target, and add the results to `others`."""
     source_name = request.selected.target_name
     names = targets.names if source_name == PRIMARY else targets.matching_names(request.name, targets.names)
-    for target in targets.as_completed(name for name in names if name not in {PRIMARY, source_name}):
+    secondaries = sorted(set(names) - {PRIMARY, source_name})
+    for target in targets.reject_empty(targets.as_completed(secondaries)):
         try:
             _warn(context, _release_in_target(request, targets, target, others, context))
         except StorageError as error:

@@ -132,7 +132,47 @@ def test_discard_names_only_the_safety_backups_within_its_period_even_if_quiet(s
     period = ("--since", f"{FIRST - DAY:%Y-%m-%d}", "--until", f"{FIRST - DAY:%Y-%m-%d}")
     answer = site.run(*DISCARD, *period, "--quiet")
     assert [display_id(key) in answer.err for key in (inside, outside)] == [True, False]
+    assert display_id(inside) in answer.out.splitlines()[-1]
+    for options in ((), ("--dry-run",)):
+        skipped = site.run(*DISCARD, *period, "--json", *options).json["skipped"]
+        assert skipped == [{"target": "primary", "key": inside}]
     assert {inside, outside} <= site.primary.files()
+
+
+def test_an_empty_mount_point_proves_neither_an_unpin_nor_a_discard(site):
+    away = site.offsite.target.rename(site.offsite.folder / "away")
+    site.offsite.target.mkdir()
+    assert unpin(site) == ["offsite"]
+    for selection in ([site.id], PERIOD):
+        site.run(*DISCARD, *selection, code=5)
+    away.replace(site.offsite.target)
+    site.run("copy")
+    site.run(*DISCARD, site.id)
+    assert holders(site) == [False, False]
+
+
+def test_discard_deletes_nothing_while_the_primary_target_is_an_empty_mount_point(site):
+    unpin(site)
+    shutil.rmtree(site.primary.target / "default")
+    site.run(*DISCARD, *PERIOD, code=5)
+    assert holders(site) == [False, True]
+
+
+def test_discard_succeeds_once_a_new_target_is_filled_as_its_hint_says(site):
+    unpin(site)
+    shutil.rmtree(site.offsite.target / "default")
+    assert site.follow(site.run(*DISCARD, *PERIOD, code=5)) == "copy"
+    site.run(*DISCARD, *PERIOD)
+    assert holders(site) == [False, False]
+
+
+def test_a_target_that_discard_emptied_is_known_to_have_no_copy(command, world):
+    site = Site(command, world)
+    site.damage(site.offsite)
+    site.run("discard", site.id, "--yes", *OFFSITE)
+    site.primary.add(1)
+    site.run(*DISCARD, site.id)
+    assert holders(site) == [False, False]
 
 
 @pytest.mark.parametrize("damaged", [False, True])

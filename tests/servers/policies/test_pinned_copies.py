@@ -1,6 +1,7 @@
 """A copy exempts pinned backups from the printed lifecycle rule, on MinIO with the printed permissions."""
 
 import re
+import shlex
 
 import pytest
 from tests.harness.age import key_pair
@@ -219,6 +220,24 @@ def test_unpin_resets_the_copys_tag_unless_a_later_copy_passes_it_on(tagged):
     assert tagged.tags(passed_on) == []
     tagged.mc("version", "enable", f"store/{tagged.place.bucket}")
     assert "is versioned" in tagged.run("discard", reset, "--good", "--yes", "--quiet").err
+
+
+def test_discard_goes_on_after_a_target_that_may_not_delete_and_prints_each_remedy(tagged, site, tmp_path):
+    later = {"name": "later", "target": {"provider": "file", "path": str(tmp_path / "later")}}
+    (tmp_path / "later").mkdir()
+    far = {"name": "far", "target": tagged.target}
+    tagged.describe(tagged.folder.target(site), secondaryTargets=[far, later])
+    tagged.grant(*FAR)
+    leaked, pinned, _ = (tagged.back_up() for _ in range(3))
+    tagged.run("pin", pinned)
+    ended = tagged.run("discard", leaked, pinned, "--good", "--yes", code=5)
+    assert (leaked in tagged.place.visible(), (tmp_path / "later" / leaked).exists()) == (True, False)
+    assert "bao-backup unpin" in ended.err
+    tagged.grant(*FAR, "--for", "prune")
+    printed = re.search("run: bao-backup (discard .*)", ended.err)[1]
+    credentials = site.secrets / tagged.target["credentialsSecretRef"]["name"]
+    assert site.begin(*shlex.split(printed.replace("FOLDER", str(credentials))), "--yes").wait().code == 0
+    assert leaked not in tagged.place.visible()
 
 
 @pytest.mark.parametrize("chosen", [(), FAR], ids=["primary", "secondary"])

@@ -5,12 +5,10 @@ from datetime import datetime
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
-from bao_backup.core.formatting import format_count
 from bao_backup.core.values import Value
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.catalog.find import find_newest
@@ -45,12 +43,10 @@ def select_by_filter(
     context: RunContext,
     own_id: str = "",
 ) -> list[StoredBackup]:
-    """Return the backups that match, and name the pinned ones.
+    """Return the backups that match.
 
-    Safety backups and break-glass copies match only if the filter names their class. A warning names those
-    that a period leaves out. `own_id` is the ID of the document's cluster, by default that of the newest
-    backup. Raises a transient StorageError, and ConfigurationError if untrusted backups are wanted and the
-    newest one is among them.
+    `own_id` is the ID of the document's cluster, by default that of the newest backup. Raises a transient
+    StorageError, and ConfigurationError if untrusted backups are wanted and the newest one is among them.
     """
     if wanted.untrusted:
         _require_newest_trusted(store, backups, trusted, context.clock.now())
@@ -85,26 +81,7 @@ def select_by_filter(
 
     candidates = wanted.selection.apply(with_real_times(store, backups, wanted.selection))
     results = map_concurrently(matches, [backup.key for backup in candidates])
-    matching = [backup for backup in candidates if results.get(backup.key)]
-    return _leave_out_explicit_only(store, matching, wanted, context)
-
-
-def _leave_out_explicit_only(
-    store: Readable, matching: Sequence[StoredBackup], wanted: DiscardFilter, context: RunContext
-) -> list[StoredBackup]:
-    """Drop the classes that the filter would have to name, and report which backups stay."""
-    skipped_classes = EXPLICIT_ONLY_KINDS - {wanted.selection.kind}
-    left_out = [backup.id for backup in matching if backup.kind in skipped_classes]
-    if left_out and wanted.has_period:
-        context.reporter.report(
-            f"warning: keeping the period's safety backups and break-glass copies in {store.location}: "
-            f"{' '.join(left_out)}; to delete them, too, discard them by their IDs"
-        )
-    selected = [backup for backup in matching if backup.kind not in skipped_classes]
-    if pinned := [backup.id for backup in selected if backup.is_pinned(context.clock.now())]:
-        count = format_count(len(pinned), "pinned backup")
-        context.reporter.report(f"keeping {count} in {store.location}: {' '.join(pinned)}")
-    return selected
+    return [backup for backup in candidates if results.get(backup.key)]
 
 
 def _require_newest_trusted(

@@ -11,6 +11,8 @@ from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.documents.backup_url import matches_target
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.storage import BucketNotFoundError
+from bao_backup.flows.attestations.history import find_emptying_discard
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.transfer.fail_fast import open_fail_fast_store
@@ -122,6 +124,22 @@ class TargetListings:
         self.wait_briefly(names, seconds)
         for name in self.pending(names):
             self._warn_unavailable(name, f"it did not list the backups within {seconds:g} s")
+
+    def reject_empty(self, targets: Iterable[ListedTarget]) -> Iterator[ListedTarget]:
+        """Yield the targets that have backups, or that `discard` emptied. The others count as unavailable.
+
+        An empty mount point looks like a new target, so it does not prove that a copy or a pin is gone.
+        """
+        for target in targets:
+            if target.backups or find_emptying_discard(target.store, self.prefix):
+                yield target
+            else:
+                error = self.errors[target.name] = BucketNotFoundError(
+                    f"find any backup in {target.store.location}/{self.prefix}",
+                    "the target is empty, so its disk may not be mounted",
+                    hint="mount it, and repeat the command; only if it is new, fill it with bao-backup copy",
+                )
+                self._warn_unavailable(target.name, error.summary)
 
     def pending(self, names: Iterable[str]) -> list[str]:
         """Return the names of the targets that have neither responded nor failed yet."""

@@ -19,7 +19,7 @@ from bao_backup.cli.selection.keys import KeySource, keys_options
 from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.snapshot import SelectedSnapshot
 from bao_backup.cli.selection.target import SelectedBackups, select_backups, select_in_target
-from bao_backup.core.catalog.names import plain_key
+from bao_backup.core.catalog.names import display_id, plain_key
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, one_line
@@ -28,6 +28,7 @@ from bao_backup.core.formatting import format_count
 from bao_backup.executor.discard import (
     NOT_NEEDED,
     Deletion,
+    DiscardOutcome,
     DiscardRequest,
     discard_backups,
     find_deleted_versions,
@@ -38,7 +39,13 @@ from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.catalog.discard_filter import DiscardFilter
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.confirm import is_terminal, prompt_confirmation
-from bao_backup.terminal.output import output_option, print_message, print_result, quiet_option
+from bao_backup.terminal.output import (
+    output_option,
+    print_message,
+    print_result,
+    print_warnings,
+    quiet_option,
+)
 from bao_backup.terminal.progress import create_reporter
 from bao_backup.wiring import cancel_on_signals, load_identities
 
@@ -138,18 +145,26 @@ def discard_command(  # noqa: PLR0913 - one for each option
                     _ask(deletions, stop)
 
         if dry_run:
-            deletions, errors = plan_discard(request, context)
+            outcome = plan_discard(request, context)
             print_outcome = _print_plan
         else:
-            deletions, errors = discard_backups(request, context, confirm)
+            outcome = discard_backups(request, context, confirm)
             print_outcome = functools.partial(_print_deleted, single=len(names) == 1)
-        for note in find_deleted_versions(deletions):
+        for note in find_deleted_versions(outcome.deletions):
             print_message(note)
-    errors += listing_errors
-    if deletions or not errors:
-        print_outcome(deletions, output)
+    errors = outcome.errors + listing_errors
+    if outcome.deletions or not errors:
+        print_outcome(outcome, output)
     if errors:
+        _warn_of_other_errors(errors)
         raise errors[0]
+
+
+def _warn_of_other_errors(errors: Sequence[BaoBackupError]) -> None:
+    """Print one error for each remedy that the first error, which ends the command, does not have."""
+    messages = {error.hint: error.message for error in errors}
+    del messages[errors[0].hint]
+    print_warnings(messages.values())
 
 
 def _check_arguments(names: Sequence[str], wanted: DiscardFilter, *, good: bool) -> None:
@@ -169,7 +184,7 @@ def _list_targets(
     lookup = open_lookup(source, selected, context) if everywhere else None
     if lookup is None:
         return [replace(selected, listed=selected.backups(context.reporter))], []
-    available = lookup.targets.wait_for(lookup.targets.names)
+    available = list(lookup.targets.reject_empty(lookup.targets.wait_for(lookup.targets.names)))
     if PRIMARY in lookup.targets.errors:
         raise lookup.targets.errors[PRIMARY]
     targets = [select_in_target(source, selected, target) for target in available]
@@ -217,20 +232,32 @@ def _json_entries(deletions: Sequence[Deletion]) -> list[dict[str, str]]:
     ]
 
 
-def _print_plan(deletions: Sequence[Deletion], output: str) -> None:
+def _print_plan(plan: DiscardOutcome, output: str) -> None:
     """Print the result of a dry run."""
+    deletions = plan.deletions
     _warn_of_repairable(deletions)
     summary = f"nothing was deleted; without --dry-run, this deletes {_count_backups(deletions)}"
     text = "\n".join((*map(_describe, deletions), summary + _mention_wanted(deletions)))
-    print_result(output, text, {"dryRun": True, "plan": _json_entries(deletions), "discarded": []})
+    _print_with_skipped(
+        plan, output, text, {"dryRun": True, "plan": _json_entries(deletions), "discarded": []}
+    )
 
 
-def _print_deleted(deleted: Sequence[Deletion], output: str, *, single: bool) -> None:
+def _print_deleted(outcome: DiscardOutcome, output: str, *, single: bool) -> None:
     """Print the result. For a `single` name, the fields of its first deletion are at the top level, too."""
+    deleted = outcome.deletions
     entries = _json_entries(deleted)
     keys = dict.fromkeys(deletion.backup.key for deletion in deleted)
-    text = "\n".join((*keys, "discarded" if deleted else "no backup matches"))
+    text = "\n".join((*keys, "discarded" if deleted else "nothing was discarded"))
     if damage := next((deletion.cause for deletion in deleted if deletion.cause.reason != NOT_NEEDED), None):
         text += f" ({damage.why}); its finding ends after the next backup or scrub"
     text += _mention_wanted(deleted)
-    print_result(output, text, {**(entries[0] if single else {}), "discarded": entries})
+    _print_with_skipped(outcome, output, text, {**(entries[0] if single else {}), "discarded": entries})
+
+
+def _print_with_skipped(outcome: DiscardOutcome, output: str, text: str, fields: dict[str, object]) -> None:
+    """Print a result, together with the backups that the filter left out because of their class."""
+    if ids := dict.fromkeys(display_id(key) for _, key in outcome.skipped):
+        text += f"; these safety backups or break-glass copies match, but stay: {' '.join(ids)}"
+    skipped = [{"target": target, "key": key} for target, key in outcome.skipped]
+    print_result(output, text, {**fields, "skipped": skipped})
