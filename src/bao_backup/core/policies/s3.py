@@ -316,8 +316,8 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         )
     if request.purpose is Purpose.RESTORE:
         notes.append(
-            "The write permissions are for the safety backup. With safetyBackup: false, s3:GetObject and "
-            "s3:ListBucket are enough."
+            "The write permissions are for the safety backup, and for the records that keep a recreated "
+            "OpenBaoRestore from running again."
         )
     if request.purpose is Purpose.VERIFY:
         notes.append(
