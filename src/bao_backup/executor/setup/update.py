@@ -87,7 +87,7 @@ def read_own_recipient(safe: Path, host: HostFiles) -> str:
     recipient = read_recipient(safe / layout.SAFE_IDENTITY)
     if not host.target.recipients:
         why = f"the target in {host.file} has no encryption, and a safe only serves encrypted backups"
-        hint = f"add {recipient}, the safe's key, to spec.backup.target.encryption.recipients"
+        hint = f"copy spec.backup.target.encryption.recipients back from the safe's {layout.SAFE_DOCUMENT}"
         raise ConfigurationError(UPDATE_ACTION, why, hint=hint)
     if recipient not in host.target.recipients:
         why = f"the first key of its {layout.SAFE_IDENTITY}, {recipient}, is no recipient of {host.file}"
