@@ -53,6 +53,11 @@ DOCUMENT, URL = "--config a.yaml --cluster x/y", "--target s3://b/p --credential
             "bao-backup secrets list or bao-backup list",
             "bao-backup secrets list latest -c a.yaml --unseal-keys - or bao-backup list -c a.yaml",
         ),
+        (
+            "secrets restore 5c7ad90e kv/ -c a.yaml --server-binary /bin/sh",
+            "bao-backup browse can read it",
+            "bao-backup browse 5c7ad90e -c a.yaml --server-binary /bin/sh can read it",
+        ),
         # A quoted value stays whole, and options precede `--`.
         (
             "list -c a.yaml",

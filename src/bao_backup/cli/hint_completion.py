@@ -48,6 +48,7 @@ _KEY_PARAMETERS = frozenset(
         "transit",
         "transit_token",
         "transit_ca",
+        "server_binary",
     }
 )
 #: The options of these commands do not select one cluster's backups.
@@ -168,7 +169,7 @@ def _missing_arguments(mention: _Mention, command: click.Command, current: Comma
     return [
         reused.get(argument.name) or re.findall("[A-Z]+", argument.human_readable_name)[-1]
         for argument in positional_arguments(mention.command)[mention.argument_count :]
-        if argument.required or (argument.name == "cluster" and reused["cluster"])
+        if argument.required or (argument.name in {"cluster", "what"} and reused.get(argument.name))
     ]
 
 

@@ -11,6 +11,7 @@ from itertools import batched, groupby
 
 import msgspec
 
+from bao_backup.core import shell
 from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.errors.base import BaoBackupError, printable
 from bao_backup.core.errors.keys import SecretNotWrittenError
@@ -74,6 +75,7 @@ class BulkRestore:
 
     Attributes:
         path: the folder's path on the server.
+        backup_argument: names the backup in a printed command.
         counts: the number of steps in the plan for each action.
         destructive: the number of planned writes that destroy data on the server, or may do so.
         kept: the number of changed items that are never overwritten.
@@ -91,6 +93,7 @@ class BulkRestore:
     def __init__(self, destination: Destination, aes: AesGcm, context: RunContext) -> None:
         self._destination = destination
         self.path = destination.path("")
+        self.backup_argument = "BACKUP"
         self._context = context
         #: Name -> its row. Each name on the server is added as well, with an empty row.
         self._rows = Sorter(aes)
@@ -272,9 +275,8 @@ class BulkRestore:
             raise SecretNotWrittenError(doing, self._first_not_replaced, hint=self._progress_summary)
         if left_out := self.counts[Action.LEFT_OUT]:
             why = f"the plan leaves out {format_count(left_out, 'item')} (see its notes)"
-            raise SecretNotWrittenError(
-                doing, why, hint=f"{self._progress_summary}; bao-backup browse shows the rest"
-            )
+            browse = f"bao-backup browse {shell.operands(self.backup_argument)}"
+            raise SecretNotWrittenError(doing, why, hint=f"{self._progress_summary}; {browse} shows the rest")
         if self.incomplete:
             raise SecretNotWrittenError(
                 doing, self.incomplete, hint=f"{self._progress_summary}; try the previous backup"

@@ -56,6 +56,7 @@ def print_warnings(warnings: Iterable[str], *, verbose: bool) -> None:
 
 def run_bulk_restore(opened: OpenSnapshot, restore: BulkRestore, options: RestoreOptions) -> None:
     """Show the plan of a bulk restore, ask for confirmation, and write."""
+    restore.backup_argument = _backup_argument(opened)
     with opened.reporter.hide_progress():
         _show_plan(opened, restore, options)
     try:
@@ -251,7 +252,12 @@ def _overwrite_command(opened: OpenSnapshot, server_path: str) -> str:
         path = f"{params['path'].rstrip('/')}/{server_path.removeprefix(folder).lstrip('/')}"
         line = line.without("into")
         options = ["--into", f"/{server_path}", *options]
-    # `latest` may be another backup by the time this runs. A URL also selects the target, so it stays.
-    is_exact = opened.snapshot.selected is None or "://" in params["what"]
-    backup = params["what"] if is_exact else display_id(opened.snapshot.stored.key)
-    return format_secrets_restore(line, options, backup, path)
+    return format_secrets_restore(line, options, _backup_argument(opened), path)
+
+
+def _backup_argument(opened: OpenSnapshot) -> str:
+    """Return the argument that names the opened backup in a printed command."""
+    what: str = click.get_current_context().params["what"]
+    # `latest` may be another backup by the time that runs. A URL also selects the target, so it stays.
+    is_exact = opened.snapshot.selected is None or "://" in what
+    return what if is_exact else display_id(opened.snapshot.stored.key)
