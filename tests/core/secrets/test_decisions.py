@@ -25,7 +25,7 @@ def server(version: int, written: str = LATER, updated: str = "", **settings) ->
     """Return a secret's metadata as a server reports it."""
     versions = {version: {"created_time": written}}
     answer = {"current_version": version, "versions": versions, "updated_time": updated or written}
-    return msgspec.convert(answer | settings, ServerMetadata)
+    return msgspec.convert({"created_time": written} | answer | settings, ServerMetadata)
 
 
 #: The server's metadata and value, then the action and its writes by default and with --overwrite.
@@ -45,6 +45,13 @@ CASES = {
     "other value": (server(2, max_versions=3), ValueMatch.DIFFERENT, "changed", "overwrite data"),
     "made anew by another": (server(1), ValueMatch.DIFFERENT, "changed", "overwrite data metadata"),
     "killed after the value": (server(1), ValueMatch.SAME, "create metadata", "create metadata"),
+    "only the value, twice": (server(2), ValueMatch.SAME, "create metadata", "create metadata"),
+    "setting removed, and the value written again": (
+        server(2, created_time=THEN),
+        ValueMatch.SAME,
+        "changed",
+        "overwrite metadata",
+    ),
     "setting removed": (server(1, THEN), ValueMatch.SAME, "changed", "overwrite metadata"),
     "setting removed after a restore": (
         server(1, LATER, LAST),

@@ -210,7 +210,7 @@ def test_restoring_a_single_secret_restores_its_metadata_unless_the_server_has_i
     assert "keeps its own metadata max_versions" in secrets_site.restore("two/db").err
     assert secrets_site.secret("db") == ({"v": 1}, SETTINGS | {"max_versions": 9}, 3)
     assert secrets_site.restore("two/db", "--overwrite").code == 0
-    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 4)
+    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 3)
 
 
 @every_server

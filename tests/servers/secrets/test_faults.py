@@ -139,17 +139,20 @@ def test_restoring_one_secret_writes_its_value_and_fails_until_it_may_write_the_
 
     grant(secrets_site, RIGHTS)
     assert secrets_site.restore("two/db").code == 0
-    assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 1)
-
-
-def test_overwrite_gives_a_half_restored_secret_a_new_version_with_its_lifetime(secrets_site):
-    secrets_site.put("db", {"v": 1}, SETTINGS)
-    secrets_site.back_up()
-    secrets_site.lose("db")
-    secrets_site.put("db", {"v": 1})
-    assert secrets_site.restore("two/db", "--overwrite").code == 0
     assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 2)
     assert secrets_site.read("two/data/db")["metadata"]["deletion_time"]
+
+
+def test_a_secret_whose_value_was_restored_twice_gets_its_metadata_and_lifetime(secrets_site):
+    secrets_site.put("db", {"v": 1}, SETTINGS)
+    secrets_site.back_up()
+    for arguments in (["two/db"], ["two/", "-r"]):
+        secrets_site.lose("db")
+        secrets_site.put("db", {"v": 1})
+        secrets_site.put("db", {"v": 1})
+        assert secrets_site.restore(*arguments).code == 0
+        assert secrets_site.secret("db") == ({"v": 1}, SETTINGS, 3)
+        assert secrets_site.read("two/data/db")["metadata"]["deletion_time"]
 
 
 def test_a_secret_that_was_recreated_with_another_value_keeps_its_metadata(secrets_site):

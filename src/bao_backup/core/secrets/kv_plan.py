@@ -44,6 +44,7 @@ class ServerMetadata(msgspec.Struct):
     """The metadata of a secret, as the API returns it."""
 
     current_version: int
+    created_time: str = ""
     updated_time: str = ""
     versions: dict[int, _Version] | None = None
     custom_metadata: dict[str, str] | None = None
@@ -132,6 +133,9 @@ def compare_secret(
     changed = differing_keys(backup_settings, server_settings)
     unfinished = _is_unfinished(item, server, current) and not server_settings.keys() & changed
     writes_metadata = overwrite or unfinished
+    changes = changed if writes_metadata else []
+    # A version gets its lifetime only when it is written.
+    writes_value = current is not ValueMatch.SAME or _LIFETIME_FIELD in changes
     eviction = _predict_eviction(server, engine)
     state = {
         "exists": metadata is not None,
@@ -139,10 +143,10 @@ def compare_secret(
         "deletion": server.deletion,
         "metadataVersion": server.current_metadata_version,
         "settings": server_settings,
-        "value": current is not ValueMatch.SAME,
+        "value": writes_value,
         "stays": server.current_version not in (*eviction.certain, *eviction.possible),
         "atRisk": server.current_version in eviction.possible,
-        "changes": changed if writes_metadata else [],
+        "changes": changes,
     }
     # A deleted value cannot be read, so only its time shows whether it is the backup's.
     lost = current is ValueMatch.ABSENT and (
@@ -151,7 +155,7 @@ def compare_secret(
     notes = []
     warnings = []
     losses = []
-    if current is not ValueMatch.SAME:
+    if writes_value:
         notes.append(_describe_version(server, current, lost=lost))
         effective_settings = backup_settings if writes_metadata else server_settings
         warnings.append(describe_lifetime(item, _effective_lifetime(effective_settings, engine)))
@@ -223,10 +227,10 @@ def _describe_version(server: ServerMetadata, current: ValueMatch, *, lost: bool
     """Return a note on why the server's current version does not provide the backup's value.
 
     `lost` means that the current version is the same one as in the backup, but has since been deleted or
-    destroyed. Return "" if the secret has no version on the server.
+    destroyed. Return "" if the secret has no version on the server, or has the backup's value.
     """
     number = server.current_version
-    if not number:
+    if not number or current is ValueMatch.SAME:
         return ""
     if current is ValueMatch.DIFFERENT:
         return f"version {number} on the server has a different value"
@@ -262,27 +266,19 @@ def _join_notes(notes: Sequence[str]) -> str:
     return "; ".join(filter(None, notes))
 
 
-def may_lack_only_metadata(item: Item, server: ServerMetadata, *, overwrite: bool) -> bool:
-    """Return whether a secret that is requested by name needs no new version if it has the backup's value.
+def may_lack_metadata(item: Item, server: ServerMetadata) -> bool:
+    """Return whether the server's secret was recreated after the item's version, and last got a value.
 
-    Only a new version gets a lifetime, so `overwrite` writes one for an item that has a lifetime.
+    An earlier restore may then have written only that value. Vault does not date writes of metadata, so only
+    OpenBao's are noticed.
     """
-    renews_lifetime = overwrite and _LIFETIME_FIELD in item.settings
-    return _is_newly_recreated(item, server) and not renews_lifetime
-
-
-def _is_newly_recreated(item: Item, server: ServerMetadata) -> bool:
-    """Return whether the server's secret was recreated as version 1, and has not been written since.
-
-    Vault does not date writes of metadata, so only OpenBao's are noticed.
-    """
-    recreated = server.current_version == 1 and server.current_created_time != item.created
+    recreated = server.created_time > item.created  # both are RFC 3339 in UTC
     return recreated and server.updated_time == server.current_created_time
 
 
 def _is_unfinished(item: Item, server: ServerMetadata, current: ValueMatch) -> bool:
     """Return whether the server's secret has no version yet, or looks like an interrupted restore."""
-    return not server.current_version or (current is ValueMatch.SAME and _is_newly_recreated(item, server))
+    return not server.current_version or (current is ValueMatch.SAME and may_lack_metadata(item, server))
 
 
 def plan_writes(item: Item, comparison: Comparison) -> list[KvWrite]:

@@ -18,7 +18,7 @@ from bao_backup.core.secrets.kv_plan import (
     ValueMatch,
     compare_secret,
     describe_lifetime,
-    may_lack_only_metadata,
+    may_lack_metadata,
     plan_writes,
     unstored_metadata,
 )
@@ -172,7 +172,7 @@ class KvV2Folder(_KvFolder):
         """Read the server's current value, and compare it with the item's."""
         if not metadata.current_version:
             return ValueMatch.ABSENT
-        if self._skip_value_read and not may_lack_only_metadata(item, metadata, overwrite=self._overwrite):
+        if self._skip_value_read and not may_lack_metadata(item, metadata):
             return ValueMatch.DIFFERENT
         # The server's clock decides whether a version has expired.
         response = self._session.read(self._api_path("data", item.name), optional=self._skip_value_read) or {}
