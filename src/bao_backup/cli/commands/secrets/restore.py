@@ -1,7 +1,7 @@
 """`bao-backup secrets restore`: restores secrets, policies or roles of a backup into a running server."""
 
 from contextlib import closing
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -14,14 +14,19 @@ from bao_backup.cli.commands.secrets.restore_dialog import (
     run_single_restore,
 )
 from bao_backup.cli.invocation import Invocation
+from bao_backup.cli.printed_commands import CommandLine, format_secrets_restore
 from bao_backup.cli.selection.drill import resolve_server_binary, server_binary_option
+from bao_backup.cli.selection.lookup import CommandLineHints
 from bao_backup.cli.selection.secrets import namespace_option, warning_printer
 from bao_backup.cli.selection.secrets_server import select_secret_server
 from bao_backup.cli.selection.server_options import ServerOptions, server_options
 from bao_backup.cli.selection.snapshot import OpenSnapshot, SnapshotOpener, opening_options
 from bao_backup.core import shell
+from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.unsigned import is_unsigned_safety_backup
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.flows.catalog.earlier_clusters import SearchedTarget, search_earlier_clusters
+from bao_backup.flows.catalog.find import LATEST
 from bao_backup.flows.secrets.single_restore import SingleRestore
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.flows.verify.trust import require_trusted
@@ -163,6 +168,8 @@ def restore_command(  # noqa: PLR0913 - its options
         reporter = opened.reporter if verbose else BriefReporter(opened.reporter)
         source = replace(opened.source, context=opened.source.context._replace(reporter=reporter))
         unsigned = _check_signature(opened, source, will_ask=is_terminal() and not flags["yes"])
+        if recursive and what == LATEST:
+            _check_earlier_clusters(opened, _OtherBackupHints(opening.backups, CommandLine.current(), path))
         binary = resolve_server_binary(opened.snapshot, server_binary)
         warnings: list[str] = []
         try:
@@ -182,6 +189,31 @@ def restore_command(  # noqa: PLR0913 - its options
             run_single_restore(opened, restore, options)
         else:
             run_bulk_restore(opened, restore, options)
+
+
+@dataclass(frozen=True)
+class _OtherBackupHints(CommandLineHints):
+    """The hints of `secrets restore`, which takes the backup as an argument."""
+
+    path: str
+
+    def restore_key(self, key: str) -> str:
+        """Suggest the same restore from this backup."""
+        return f"run: {format_secrets_restore(self.line, (), display_id(key), self.path)}"
+
+
+def _check_earlier_clusters(opened: OpenSnapshot, hints: _OtherBackupHints) -> None:
+    """Refuse a backup of a new cluster that lacks the data of a recent one. Warn of an older one."""
+    selected = opened.snapshot.selected
+    source = opened.source
+    if selected is None or source.receipt is None:
+        return
+    target = SearchedTarget(selected.store, selected.listed)
+    earlier = search_earlier_clusters([target], source.receipt, selected.trusted, hints, source.context)
+    if earlier.replacement:
+        raise earlier.replacement.to_error(hints)
+    for warning in earlier.warnings:
+        warning_printer(opened)(f"warning: {warning}")
 
 
 def _check_signature(opened: OpenSnapshot, source: SnapshotSource, *, will_ask: bool) -> bool:
