@@ -264,6 +264,16 @@ def test_with_trusted_keys_an_unsigned_backup_is_never_named(tmp_path):
     assert named(warnings_for(NEW, target, trusted=[read_public_key(pem, "of the test")])) == [signed]
 
 
+def test_backups_signed_by_another_key_add_one_warning_but_are_not_named_and_stop_nothing(tmp_path):
+    target = Timeline()
+    target.signing_key, _ = make_key(tmp_path, "old")
+    keys = [target.put(receipt_for(slot, 3, "old")) for slot in range(2)]
+    target.signing_key, pem = make_key(tmp_path)
+    target.put(NEW)
+    (warning,), replacement = search(NEW, target, trusted=[read_public_key(pem, "of the test")])
+    assert (replacement, [key for key in keys if key in warning]) == (None, [])
+
+
 @pytest.mark.parametrize("listed", [True, False])
 def test_if_each_target_begins_with_the_selected_cluster_only_its_oldest_receipt_is_read(listed):
     receipts = [receipt_for(slot, 1, "new") for slot in range(5)]

@@ -4,7 +4,7 @@ This needs no `shrunk` mark: a small cluster loses too little to get one, and `a
 """
 
 from collections.abc import Container, Iterable, Sequence
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from bao_backup.core.attestations.statement import AttestationKind, PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
@@ -16,7 +16,7 @@ from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.catalog.unsigned import is_signed
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
-from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.core.retention.continuity import ContinuityBreak, is_same_event
 from bao_backup.core.snapshot.inventory_diff import count_engine_entries
 from bao_backup.flows.attestations.signatures import read_trusted_receipt
@@ -46,7 +46,7 @@ class SearchedTarget(NamedTuple):
 class EarlierClusters(NamedTuple):
     """The result of the search for earlier clusters."""
 
-    #: One for each earlier cluster with more data, and one for each target that failed.
+    #: One for each earlier cluster with more data, and one for each gap in the search of a target.
     warnings: tuple[str, ...]
     #: The loss that stops an unattended restore, if there is one.
     replacement: ClusterReplacement | None
@@ -81,8 +81,8 @@ def search_earlier_clusters(
         f"if this server replaces that cluster, {hints.restore_key(receipt.key)}"
         for receipt in fuller
     )
-    failures = (search.failure for search in searches if search.failure)
-    return EarlierClusters((*warnings, *failures), replacement)
+    gaps = (warning for search in searches for warning in search.gaps.values())
+    return EarlierClusters((*warnings, *gaps), replacement)
 
 
 def _first_unaccepted(
@@ -111,8 +111,8 @@ class _Search:
         self._prefix = prefix
         self._trusted = trusted
         self._cancellation = context.cancellation
-        #: The warning about a request that failed.
-        self.failure: str | None = None
+        #: Why the search is incomplete: one warning for failed requests, and one for untrusted backups.
+        self.gaps: dict[Literal["failed", "untrusted"], str] = {}
         backups = self._list() if target.backups is None else target.backups
         good = list(good_backups(backups))
         since = context.clock.now() - RECENT
@@ -161,6 +161,14 @@ class _Search:
         self._cancellation.raise_if_cancelled()
         try:
             return read_trusted_receipt(self._store, key, self._trusted)
+        except UntrustedBackupError:
+            # The warning names no backup: anybody who can write to the store could have made it.
+            self.gaps["untrusted"] = (
+                f"{self._store.location} has untrusted backups, which may be from an earlier cluster with "
+                "more data; if you changed the signing key, add the old public key to the trusted keys, and "
+                "never take a key from the store"
+            )
+            return None
         except ObjectNotFoundError, ObjectArchivedError, VerificationError:
             return None
         except BaoBackupError as error:
@@ -168,4 +176,5 @@ class _Search:
             return None
 
     def _record_failure(self, error: BaoBackupError) -> None:
-        self.failure = f"cannot check {self._store.location} for an earlier cluster's backups: {error.why}"
+        location = self._store.location
+        self.gaps["failed"] = f"cannot check {location} for an earlier cluster's backups: {error.why}"
