@@ -47,7 +47,11 @@ def test_the_fields_page_documents_exactly_the_fields_of_the_crd(file):
             rows |= {path + name.removeprefix(model): of_cluster[name] for name in below}
     documented = {*rows, *(f"{path}.name" for path, cells in rows.items() if cells[0] == "Secret")}
     spec = crd["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
-    assert documented == set(paths_in(spec, "spec")) - {"spec.backup", "spec.connection"}
+    # The CRD declares an `encryption` beside each target only to refuse it.
+    declared = {
+        path for path in paths_in(spec, "spec") if not re.search(r"(?<!\.target)\.encryption\b", path)
+    }
+    assert documented == declared - {"spec.backup", "spec.connection"}
     assert [path for path, cells in rows.items() if not all(cells)] == []
 
 

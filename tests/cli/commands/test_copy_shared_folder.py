@@ -56,8 +56,8 @@ def test_a_given_id_replaces_the_server_unless_no_backup_has_it(command, world, 
     assert (answer.code, left(offsite), "cannot ask" in answer.err) == (0, ".s.p", False)
 
 
-@pytest.mark.parametrize(("options", "expected"), [((), 0), (("--cluster-id", "s"), 1)])
-def test_a_repeated_copy_of_one_cluster_reads_at_most_one_receipt_to_find_it(
+@pytest.mark.parametrize(("options", "expected"), [((), 0), (("--cluster-id", "s"), 2)])
+def test_a_repeated_copy_of_one_cluster_reads_only_the_newest_receipt_to_find_it(
     command, world, offsite, monkeypatch, options, expected
 ):
     fill(world, "s" * 10)

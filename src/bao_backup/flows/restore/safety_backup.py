@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
 
+from bao_backup.core import shell
 from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.backups import StoredBackup, Trigger
 from bao_backup.core.catalog.listing import build_catalog
@@ -188,12 +189,13 @@ class SafetyBackup:
         hint = SafetyBackupError.default_hint
         if not (names and isinstance(error, StorageError)):
             return hint
-        use_fallback = f"use the fallback target with --target-name {names[0]}"
+        name = shell.quote(names[0])
+        use_fallback = f"use the fallback target with --target-name {name}"
         if self._settings.choice.file:
             return f"{use_fallback}; otherwise {hint}"
         # The fallback's newest backup may be an older one.
         return (
-            f"copy what the fallback lacks with bao-backup copy --into {names[0]}; then {use_fallback}, "
+            f"copy what the fallback lacks with bao-backup copy --into {name}; then {use_fallback}, "
             f"and select the backup by its ID, {display_id(proposal.stored.key)}; otherwise {hint}"
         )
 

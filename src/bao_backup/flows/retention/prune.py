@@ -13,6 +13,7 @@ from itertools import chain, islice
 from types import MappingProxyType
 from typing import NamedTuple
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import (
@@ -133,7 +134,8 @@ def execute_plan(  # noqa: PLR0913 - what the caller has read already is optiona
 def _describe_failure(key: str, error: BaoBackupError) -> str:
     """Say why a backup was not deleted. A hold without a known end fails every run, until a pin covers it."""
     if isinstance(error, ObjectLockedError):
-        return f"{key}: {error.why}; to keep it on purpose, run bao-backup pin {display_id(key)}"
+        command = f"bao-backup pin {shell.operands(display_id(key))}"
+        return f"{key}: {error.why}; to keep it on purpose, run {command}"
     return f"{key}: {error.why}"
 
 
