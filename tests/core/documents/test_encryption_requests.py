@@ -24,6 +24,7 @@ def unmet_paths(changes):
         ("spec.Encryption", ENCRYPTION),
         ("spec.encryption", {"recipients": RECIPIENT}),
         ("spec.encryption", {"recipients": ["${RECIPIENT}"]}),
+        ("spec.recipients", [RECIPIENT]),
         ("spec.encryption", {"recipient": RECIPIENT}),
         ("spec.encryption", {"publicKeys": [RECIPIENT]}),
         ("spec.encryption", RECIPIENT),

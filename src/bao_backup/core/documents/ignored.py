@@ -222,11 +222,8 @@ def _requests_encryption(name: str, value: object, *, nested: bool = False) -> b
 
 def _is_misnamed_request(path: str, name: str, value: object) -> bool:
     """Whether an unknown field has a public key under a related name, where no other tool has fields."""
-    return (
-        path.startswith("spec.backup")
-        and _looks_like_encryption_field(name[:_MAX_NAME_LENGTH])
-        and mentions_key(str(value))
-    )
+    is_ours = path.startswith("spec.backup") or f"{path}.{name}" in {"spec.recipient", "spec.recipients"}
+    return is_ours and _looks_like_encryption_field(name[:_MAX_NAME_LENGTH]) and mentions_key(str(value))
 
 
 @lru_cache(maxsize=1024)
