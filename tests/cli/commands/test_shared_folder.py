@@ -240,3 +240,13 @@ def test_without_an_id_a_secondary_target_with_only_the_neighbours_copies_is_not
     for file in list(own.parent.glob(f"{own.name}*")):
         file.unlink()
     assert (command(*arguments).code, left()) == (1, ".ppp")
+
+
+@pytest.mark.parametrize("is_mount_point", [False, True])
+def test_without_an_id_and_without_the_primary_target_no_copies_are_pruned(command, world, is_mount_point):
+    left = share_offsite(world, "ppp")
+    shutil.rmtree(world.target)
+    if is_mount_point:
+        world.target.mkdir()
+    assert (command("prune", "--target-name", "offsite").code, left()) == (1, "ppp")
+    assert (command("prune", "--target-name", "offsite", "--cluster-id", "p").code, left()) == (0, "..p")

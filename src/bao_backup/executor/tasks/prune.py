@@ -21,7 +21,11 @@ from bao_backup.executor.own_cluster import find_own_cluster_id
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.flows.retention.plan import JustifiedPlan, build_justified_plan, check_store_clock
 from bao_backup.flows.retention.prune import execute_plan
-from bao_backup.flows.retention.turns import check_cluster_has_backups, check_newest_is_own
+from bao_backup.flows.retention.turns import (
+    check_cluster_has_backups,
+    check_newest_is_own,
+    unknown_cluster_error,
+)
 from bao_backup.flows.run_context import RunContext
 
 
@@ -87,13 +91,15 @@ def plan(request: PruneRequest, context: RunContext) -> JustifiedPlan:
 
 
 def _check_primary_target(selected: SelectedBackups, context: RunContext) -> None:
-    """Raise if clusters share the primary's folder: a secondary may have only the neighbour's copies."""
+    """Raise unless the primary's folder has one cluster: a secondary may have only a neighbour's copies."""
     if selected.target_name == PRIMARY or (lookup := selected.lookup()) is None:
         return
-    for primary in lookup.targets.wait_for([PRIMARY]):
-        check_newest_is_own(
-            primary.store, primary.backups, {}, context.cancellation, allowed=FolderHistory.ONE_CLUSTER
-        )
+    primary = next(lookup.targets.reject_empty(lookup.targets.wait_for([PRIMARY])), None)
+    if primary is None:
+        raise unknown_cluster_error(selected.store, "the primary target is empty or unavailable")
+    check_newest_is_own(
+        primary.store, primary.backups, {}, context.cancellation, allowed=FolderHistory.ONE_CLUSTER
+    )
 
 
 def identify_cluster(

@@ -36,8 +36,14 @@ def check_newest_is_own(
     """
     cluster_ids = _read_cluster_ids(store, backups, known_ids, stop)
     if classify_history(cluster_ids) not in {FolderHistory.ONE_CLUSTER, allowed}:
-        why = f"the folder has backups of the clusters {_format_ids(cluster_ids)}, so nothing was deleted"
-        raise ConfigurationError(_describe_task(store), why, hint=_HINT)
+        raise unknown_cluster_error(
+            store, f"the folder has backups of the clusters {_format_ids(cluster_ids)}"
+        )
+
+
+def unknown_cluster_error(store: Readable, cause: str) -> ConfigurationError:
+    """Build the error that stops retention because nothing tells whose backups to delete."""
+    return ConfigurationError(_describe_task(store), f"{cause}, so nothing was deleted", hint=_HINT)
 
 
 def check_cluster_has_backups(
