@@ -22,7 +22,9 @@ def test_the_hinted_fallback_takes_the_safety_backup(command, world, server, tar
     monkeypatch.setattr(FolderStore, "put", refusing_put)
     refused = command("restore", "--latest", "--yes")
     assert ("SafetyBackupFailed" in refused.err, site.data["x"]) == (True, NEW)
-    name, backup_id = re.search(r"copy --into (\w+).* ID, (\w+)", refused.error_line).groups()
-    assert command("copy", "--into", name).code == 0
-    assert (command("restore", backup_id, "--yes", "--target-name", name).code, site.data["x"]) == (0, OLD)
+    name, backup_id = re.search(r"--target-name (\w+).* ID, (\w+)", refused.error_line).groups()
+    assert command("restore", backup_id, "--yes", "--target-name", name).code == 5
+    file = str(world.folder / "backup.snap")
+    assert command("download", backup_id, file).code == 0
+    assert (command("restore", file, "--yes", "--target-name", name).code, site.data["x"]) == (0, OLD)
     assert any("pre-restore" in key for key in near.files())

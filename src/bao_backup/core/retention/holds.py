@@ -193,9 +193,9 @@ def pin_exemption_hint(target_option: Sequence[str] = ()) -> str:
     """
     command = shell.join(("bao-backup", "policy", "lifecycle", *target_option))
     return (
-        f'on S3 and Azure, set the tag {EXPIRY_TAG}: "{EXPIRY_TAG_EXPIRES}" in the target\'s tags, and '
-        f"replace the rule with that of {command}; on Google Cloud, pin without --until, unless the bucket "
-        "has a hierarchical namespace; or remove the rule, or download the backup"
+        f'on S3 and Azure, set the tag {EXPIRY_TAG}: "{EXPIRY_TAG_EXPIRES}" in the target\'s tags, remove '
+        f"the rule, and then add that of {command}; on Google Cloud, pin without --until, unless the bucket "
+        "has a hierarchical namespace; or only remove the rule, or download the backup"
     )
 
 

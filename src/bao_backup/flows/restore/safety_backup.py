@@ -189,14 +189,14 @@ class SafetyBackup:
         hint = SafetyBackupError.default_hint
         if not (names and isinstance(error, StorageError)):
             return hint
-        name = shell.quote(names[0])
-        use_fallback = f"use the fallback target with --target-name {name}"
+        use_fallback = f"use the fallback target with --target-name {shell.quote(names[0])}"
         if self._settings.choice.file:
             return f"{use_fallback}; otherwise {hint}"
-        # The fallback's newest backup may be an older one.
+        # The fallback's newest backup may be an older one, and its retention may not want this one.
+        backup_id = shell.quote(display_id(proposal.stored.key))
         return (
-            f"copy what the fallback lacks with bao-backup copy --into {name}; then {use_fallback}, "
-            f"and select the backup by its ID, {display_id(proposal.stored.key)}; otherwise {hint}"
+            f"{use_fallback}, and select the backup by its ID, {backup_id}; if that target lacks it, run "
+            f"bao-backup download {backup_id} backup.snap, and restore that file instead; otherwise {hint}"
         )
 
     def _second_start_error(self) -> RestoreUnknownError:

@@ -6,6 +6,7 @@ from contextlib import AbstractContextManager
 from functools import partial
 from typing import NamedTuple
 
+from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.documents.backup_url import matches_target
@@ -134,10 +135,11 @@ class TargetListings:
             if target.backups or find_emptying_discard(target.store, self.prefix):
                 yield target
             else:
+                fill = f"bao-backup copy --into {shell.quote(target.name)}"
                 error = self.errors[target.name] = BucketNotFoundError(
                     f"find any backup in {target.store.location}/{self.prefix}",
-                    "the target is empty, so its disk may not be mounted",
-                    hint="mount it, and repeat the command; only if it is new, fill it with bao-backup copy",
+                    "the target is empty, so it is new, or its disk is not mounted",
+                    hint=f"mount it, and repeat the command; only if it is new, fill it with {fill}",
                 )
                 self._warn_unavailable(target.name, error.summary)
 
