@@ -146,10 +146,12 @@ NAMES = (
 @pytest.mark.parametrize("level", LEVELS)
 def test_a_misplaced_or_misspelled_encryption_field_warns_and_names_the_right_one(document, keys, level):
     """Under `spec.backup` and `spec.connection`, strict parsing refuses the field instead."""
+    is_secondary = level.startswith(("spec.backup.copy.", "spec.backup.secondaryTargets"))
+    owner = level.removesuffix("target.") if is_secondary else "spec.backup."
     for name in set(NAMES) - ({"encryption"} if level.endswith("target.") else set()):
         wrong = parse_cluster(changed := with_field(document, level + name, keys["ssh"]), strict=False)
         (warning,) = wrong.warnings
-        assert (warning.path, '"spec.backup.target.encryption"?' in warning.expected) == (level + name, True)
+        assert (warning.path, f'"{owner}target.encryption"?' in warning.expected) == (level + name, True)
         if level.startswith(("spec.backup.", "spec.connection.")):
             with pytest.raises(DocumentError):
                 parse_cluster(changed, strict=True)

@@ -37,8 +37,8 @@ from bao_backup.ports import Store
 
 def suggest_unpin(backup: StoredBackup, target_name: str = PRIMARY) -> str:
     """Return the hint to unpin this file. Its ID would select a good twin instead."""
-    in_target = "" if target_name == PRIMARY else f" --target-name {shell.quote(target_name)}"
-    return f"run bao-backup unpin{in_target} {shell.operands(backup.key.rpartition('/')[2])} first"
+    in_target = "" if target_name == PRIMARY else f"--target-name {shell.quote(target_name)} "
+    return f"run bao-backup unpin {in_target}{shell.operands(backup.key.rpartition('/')[2])} first"
 
 
 def check_not_held(

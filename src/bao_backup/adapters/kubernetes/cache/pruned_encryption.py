@@ -13,8 +13,8 @@ from bao_backup.core.documents.ignored import find_target_encryption
 from bao_backup.core.errors.configuration import Problem
 
 _PRUNED_MESSAGE = (
-    "this field was applied, but the installed CRD dropped it; apply the document again, either with the CRD "
-    "of bao-backup or without the field"
+    "this field was applied, but the installed CRD dropped it; apply the document again, either without the "
+    "field, or after installing bao-backup's CRD"
 )
 #: Stands in for a value that the API server has pruned.
 _ANY_KEY = "ssh-ed25519 AAAA"
