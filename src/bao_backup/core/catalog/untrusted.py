@@ -36,7 +36,7 @@ def require_current_keys(
     """
     # A missed slot may be backed up days after the time in its key.
     chosen_time = max(chosen.taken, receipt.taken or chosen.taken)
-    same_cluster = (each.backup for each in skipped if each.receipt.cluster.id == receipt.cluster.id)
+    same_cluster = (other.backup for other in skipped if other.receipt.cluster.id == receipt.cluster.id)
     newest = max(latest_candidates(same_cluster, now), key=age_sort_key, default=None)
     if newest is None or newest.taken - chosen_time < OUTDATED_AFTER:
         return

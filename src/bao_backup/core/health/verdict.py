@@ -148,7 +148,9 @@ def _copy_remarks(listings: Listings, spec: BackupSpec, now: datetime) -> Iterat
     _, findings = assess_targets(observed, spec, None, now)
     for name in spec.target_names[1:]:
         listing = listings[name]
-        faults = [each.message for each in findings if each.subject == name and each.code in _COPY_CODES]
+        faults = [
+            finding.message for finding in findings if finding.subject == name and finding.code in _COPY_CODES
+        ]
         if listing is None:
             yield Severity.WARNING.value, f"The target {name} cannot be read."
         elif listing.backups and listing.newest is None:

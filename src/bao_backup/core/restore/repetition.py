@@ -86,7 +86,7 @@ def check_not_repeated(
     if history.own or _is_other_cluster(proposal):
         return
     doing = f"restore {proposal.namespace}/{proposal.name}"
-    restores = [each for each in later if not are_other_members(each.servers, proposal.members)]
+    restores = [restore for restore in later if not are_other_members(restore.servers, proposal.members)]
     if earlier := history.earlier:
         started, outcome = earlier.taken, f"took the safety backup {earlier.id}"
     elif restores:
