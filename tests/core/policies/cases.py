@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.policies.bundle import to_script
 from bao_backup.core.policies.from_document import policy_request_for_document
+from bao_backup.core.policies.gcs import GKE_ACCOUNT_ANNOTATION
 from bao_backup.core.policies.registry import SUBJECTS
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
 from bao_backup.core.policies.s3_policy import IRSA_ANNOTATION
@@ -58,6 +59,10 @@ def secret(method: str) -> dict[str, Any]:
 
 
 AWS = cluster({"bucket": "backups", "roleArn": ROLE}, retention={"maxAge": "720h"})
+GKE_IDENTITY = {"serviceAccountAnnotations": {GKE_ACCOUNT_ANNOTATION: "bao@acme.iam.gserviceaccount.com"}}
+GKE = cluster(
+    {"provider": "gcs", "bucket": "backups", "workloadIdentity": GKE_IDENTITY}, retention={"maxAge": "720h"}
+)
 PRUNE = {
     "retention": {"maxAge": "720h"},
     "prune": {"schedule": "@daily", "credentialsSecretRef": {"name": "may-delete"}},
@@ -88,20 +93,7 @@ CASES: dict[str, PolicyRequest] = {
             retention={"maxAge": "720h", "preUpgrade": {"maxAge": "2160h"}},
         )
     ),
-    "gcs": policy_request(
-        cluster(
-            {
-                "provider": "gcs",
-                "bucket": "backups",
-                "workloadIdentity": {
-                    "serviceAccountAnnotations": {
-                        "iam.gke.io/gcp-service-account": "bao@acme.iam.gserviceaccount.com"
-                    }
-                },
-            },
-            retention={"maxAge": "720h"},
-        )
-    ),
+    "gcs": policy_request(GKE),
     "azure": policy_request(
         cluster(
             {"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "acme"}},
@@ -137,6 +129,13 @@ CASES: dict[str, PolicyRequest] = {
     "folder": policy_request(
         cluster({"provider": "file", "path": "/srv/backups"}, tokenSecretRef={"name": "token"})
     ),
+    "aws-read": policy_request(AWS, Purpose.READ),
+    "minio-read": policy_request(cluster(MINIO | {"roleArn": "arn:minio:iam:::role/abc"}), Purpose.READ),
+    "gcs-read": policy_request(GKE, Purpose.READ),
+    "azure-read": policy_request(
+        cluster({"provider": "azure", "bucket": "backups", "azure": {"storageAccount": "acme"}}), Purpose.READ
+    ),
+    "folder-read": policy_request(cluster({"provider": "file", "path": "/srv/backups"}), Purpose.READ),
 }
 
 

@@ -265,8 +265,30 @@ def test_the_s3_prune_policy_writes_only_receipts_and_the_clock_probe() -> None:
     assert "No policy is needed" in openbao.server_bundle(request).notes[0]
 
 
-@pytest.mark.parametrize("purpose", Purpose)
-def test_a_target_with_tags_gets_tag_read_and_write_permissions_for_every_purpose(purpose: Purpose) -> None:
+WRITERS = [purpose for purpose in Purpose if purpose is not Purpose.READ]
+
+
+def test_the_read_policy_only_reads_despite_tags_locks_retention_and_a_kms_key() -> None:
+    s3 = {"tags": {"a": "b"}, "sse": "aws:kms", "kmsKeyId": "1"}
+    request = policy_request(cluster({"bucket": "b", "s3": s3, **LOCK}, **DROPS), Purpose.READ)
+    actions = [action for each in s3_policy.aws_policy(request)["Statement"] for action in each["Action"]]
+    assert actions == ["s3:GetObject", "s3:ListBucket", "kms:Decrypt"]
+    assert [grant.permissions for grant in gcs.build_grants(request)] == [["storage.objects.get"]]
+    assert [action.rpartition("/blobs/")[2] for action in role_definition(request)["DataActions"]] == ["read"]
+    assert openbao.server_bundle(request).steps == ()
+
+
+@pytest.mark.parametrize("case", ["aws-read", "minio-read", "gcs-read", "azure-read", "folder-read"])
+def test_the_read_script_leaves_the_identity_of_the_backups_alone(case: str) -> None:
+    """That identity may write, so a rehearsal must not be admitted to it."""
+    printed = to_script((SUBJECTS["store"](CASES[case]),))
+    assert not re.search(
+        "serviceaccount:openbao|prod-backup-serviceaccount|bao@acme|role-name|chown", printed
+    )
+
+
+@pytest.mark.parametrize("purpose", WRITERS)
+def test_a_target_with_tags_gets_tag_read_and_write_permissions_for_every_writer(purpose: Purpose) -> None:
     """This holds for the S3 policy and the Azure role. The purpose is the kind of run, such as a restore."""
     tagged = policy_request(cluster({"bucket": "b", "s3": {"tags": {"a": "b"}}}), purpose)
     actions = [
@@ -314,7 +336,7 @@ LOCK = {"objectLock": {"mode": "GOVERNANCE", "days": 3}}
 
 
 @pytest.mark.parametrize("endpoint", ["", "https://minio.example"])
-@pytest.mark.parametrize("purpose", Purpose)
+@pytest.mark.parametrize("purpose", WRITERS)
 def test_object_lock_adds_put_and_get_retention_permissions_but_no_bypass(
     endpoint: str, purpose: Purpose
 ) -> None:
@@ -335,13 +357,13 @@ def test_object_lock_on_azure_adds_the_immutable_storage_action() -> None:
     )
 
 
-def test_object_lock_on_gcs_adds_set_retention_for_every_purpose() -> None:
+def test_object_lock_on_gcs_adds_set_retention_for_every_writer() -> None:
     """Prune and verify get it only in a separate grant, not among their general object permissions.
 
     A restore needs it because of its safety backup.
     """
     document = cluster({"provider": "gcs", "bucket": "b", **LOCK})
-    for purpose in Purpose:
+    for purpose in WRITERS:
         request = policy_request(document, purpose)
         allowed = gcs.object_permissions(request)
         if purpose in {Purpose.PRUNE, Purpose.VERIFY}:

@@ -254,6 +254,7 @@ ROWS = [
     ("prune", {"maxCount": 1}, {"receipt", "probe"}, ALL),
     ("copy", {"maxCount": 1}, ALL, {"pinned", "shrunk", "forked"}),
     ("verify", {"maxCount": 1}, {"receipt", "verified", "damaged", "opened", "drilled"}, {"damaged"}),
+    ("read", {"maxCount": 1}, set(), set()),
 ]
 
 

@@ -35,7 +35,8 @@ Examples:
     default=Purpose.BACKUP.value,
     show_default=True,
     help="What the permissions are for. backup also verifies, and prunes unless there is a prune Secret;"
-    " copy writes to a secondary target; verify reads backups and records the results.",
+    " copy writes to a secondary target; verify reads backups and records the results;"
+    " read changes nothing, as for a rehearsal or an audit.",
 )
 @click.option(
     "--target-name", metavar="NAME", help="Print the permissions for this target. Default: primary."

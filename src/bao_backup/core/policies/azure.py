@@ -213,8 +213,8 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         ),
         (
             "Roles do not restrict an account key, which has full access. A SAS token has its own "
-            "permissions: it needs racwl, t for tags, and d only if the role above may delete backups. "
-            f"See {ACCESS_TABLE}."
+            "permissions: it needs rl to read, or racwl to write, t for tags, and d only if the role above "
+            f"may delete backups. See {ACCESS_TABLE}."
         ),
     ]
     if request.purpose is Purpose.RESTORE:
@@ -227,7 +227,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     if request.purpose is Purpose.VERIFY:
         notes.append(
             "The condition limits writes to receipts and check results, and deletes to damage records. "
-            "Remove both permissions if you only need list, show and download."
+            "--for read leaves out both."
         )
     if request.purpose is Purpose.COPY and not request.deletes_backups:
         notes.append(

@@ -17,6 +17,10 @@ _MODE = "0750"
 
 def folder_bundle(request: PolicyRequest) -> PolicyBundle:
     """Build the commands that create the folder and set its owner and mode."""
+    about = f"the folder {request.target.path} of {request.title}"
+    if request.purpose is Purpose.READ:
+        note = "A folder has no access keys. Mount it read-only for the reader, or give the reader a copy."
+        return PolicyBundle(subject="store", about=about, notes=(note,))
     create = shell_command("mkdir", "-p", "-m", _MODE, request.target.path)
     can_set_owner = f'[ "$(id -u)" = 0 ] && id {SERVICE_USER} > /dev/null 2>&1'
     notes = [
@@ -39,7 +43,7 @@ def folder_bundle(request: PolicyRequest) -> PolicyBundle:
     )
     return PolicyBundle(
         subject="store",
-        about=f"the folder {request.target.path} of {request.title}",
+        about=about,
         steps=(PolicyStep(why=why, commands=(create, shell_if(can_set_owner, _give_to_service(request)))),),
         notes=tuple(notes),
     )

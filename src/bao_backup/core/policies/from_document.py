@@ -135,6 +135,10 @@ def _apply_purpose(
         return replace(
             request, purpose=purpose, has_static_keys=True, target=replace(request.target, role_arn="")
         )
+    if purpose is Purpose.READ:
+        # The target's identity may write, so a reader needs keys of its own.
+        target = replace(request.target, role_arn="")
+        return replace(request, purpose=purpose, has_static_keys=True, target=target, annotations={})
     if purpose is not Purpose.RESTORE:
         return replace(request, purpose=purpose)
     auth = restore_login

@@ -228,7 +228,7 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     if request.purpose is Purpose.VERIFY:
         notes.append(
             "The create permission is for receipts and check results, and delete is for damage records. "
-            "Omit these roles if you only need list, show and download."
+            "--for read leaves out both."
         )
     return tuple(notes)
 

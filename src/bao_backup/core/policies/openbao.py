@@ -53,7 +53,7 @@ _PATH_COMMENTS = {
 
 def server_bundle(request: PolicyRequest) -> PolicyBundle:
     """Build the steps that write the server policy and set up the document's login method."""
-    if request.purpose in {Purpose.VERIFY, Purpose.PRUNE, Purpose.COPY}:
+    if request.purpose in {Purpose.VERIFY, Purpose.READ, Purpose.PRUNE, Purpose.COPY}:
         note = "No policy is needed: verify, list, show, download, prune and copy never contact the server."
         return PolicyBundle(subject="server", about=request.title, notes=(note,))
     policy = policy_name(request)

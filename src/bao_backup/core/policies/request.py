@@ -33,6 +33,8 @@ class Purpose(StrEnum):
     COPY = "copy"
     #: Commands that read backups, and record what they found: list, show, download, verify, prove, drill.
     VERIFY = "verify"
+    #: Commands that change nothing in the store: an audit, or a restore into a rehearsal's servers.
+    READ = "read"
 
 
 class Operation(Enum):
@@ -170,6 +172,8 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
     @property
     def operations(self) -> Operations:
         """The store operations that runs of this purpose need."""
+        if self.purpose is Purpose.READ:
+            return Operations({Operation.READ})
         write = {Operation.WRITE}
         if self.target.tags:
             write.add(Operation.TAG)

@@ -322,8 +322,8 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     if request.purpose is Purpose.VERIFY:
         notes.append(
             "The Receipts statement allows writing missing receipts and check results. The Holds "
-            "statement allows deleting a damage record that a check has disproved. Remove both statements "
-            "if you only need list, show and download."
+            "statement allows deleting a damage record that a check has disproved. --for read leaves out "
+            "both."
         )
     if request.purpose is Purpose.PRUNE:
         notes.append(
@@ -340,8 +340,8 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
     elif is_amazon(request) and not (request.target.s3 and request.target.s3.sse is Encryption.AES256):
         notes.append(
             "If the bucket's default encryption uses a customer managed KMS key, every user or role needs "
-            "both kms:GenerateDataKey and kms:Decrypt on that key, including the prune user. Set s3.sse and "
-            "s3.kmsKeyId to include them in this policy."
+            "kms:Decrypt on that key. Those that write, including the prune user, also need "
+            "kms:GenerateDataKey. Set s3.sse and s3.kmsKeyId to include them in this policy."
         )
     if not is_amazon(request):
         notes.append(

@@ -40,6 +40,11 @@ _ACTIONS: Permissions = {
     "s3:GetObjectRetention": {Operation.LOCK, Operation.READ_LOCK},
     "s3:GetObjectLegalHold": {Operation.READ_LOCK},
 }
+#: Decrypt is also needed for multipart uploads: S3 reads the parts when it completes the upload.
+_KMS_ACTIONS: Permissions = {
+    "kms:GenerateDataKey": {Operation.UPLOAD, Operation.WRITE},
+    "kms:Decrypt": {Operation.READ, Operation.UPLOAD},
+}
 #: For `check` and `pin`, which read the bucket's settings with the credentials of backups.
 _SETTINGS_ACTIONS = (
     "s3:GetBucketVersioning",
@@ -150,9 +155,8 @@ def _kms_statements(request: PolicyRequest) -> Iterable[Statement]:
         alias = key[key.index("alias/") :]
         resource = f"arn:{arn_partition(request)}:kms:{region}:*:key/*"
         condition["ForAnyValue:StringEquals"] = {"kms:ResourceAliases": alias}
-    # Decrypt is needed for multipart uploads: S3 reads the parts when it completes the upload.
-    statement = _allow_statement("Encryption", ["kms:GenerateDataKey", "kms:Decrypt"], resource)
-    yield statement | {"Condition": condition}
+    actions = required_permissions(_KMS_ACTIONS, request.operations.all)
+    yield _allow_statement("Encryption", actions, resource) | {"Condition": condition}
 
 
 def _allow_statement(sid: str, actions: Iterable[str], *resources: str) -> Statement:

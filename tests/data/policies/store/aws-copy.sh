@@ -1,7 +1,7 @@
 # store: s3://elsewhere/raft/openbao/prod/ of openbao/prod, for copy
 # - If the bucket's default encryption uses a customer managed KMS key, every user or role needs
-#   both kms:GenerateDataKey and kms:Decrypt on that key, including the prune user. Set s3.sse and
-#   s3.kmsKeyId to include them in this policy.
+#   kms:Decrypt on that key. Those that write, including the prune user, also need
+#   kms:GenerateDataKey. Set s3.sse and s3.kmsKeyId to include them in this policy.
 # fill in <USER>: the user whose access keys the runs use
 
 # 1. Attach the policy to the user who owns the access keys.

@@ -5,8 +5,8 @@
 #   to be damaged, it is reported and left without a receipt.
 # - An instance role or ECS task role needs the same policy, but a different trust policy.
 # - If the bucket's default encryption uses a customer managed KMS key, every user or role needs
-#   both kms:GenerateDataKey and kms:Decrypt on that key, including the prune user. Set s3.sse and
-#   s3.kmsKeyId to include them in this policy.
+#   kms:Decrypt on that key. Those that write, including the prune user, also need
+#   kms:GenerateDataKey. Set s3.sse and s3.kmsKeyId to include them in this policy.
 # fill in <ACCOUNT>: the AWS account ID
 # fill in <ROLE>: the IAM role of the runs
 # fill in <EKS-CLUSTER>: the name of the EKS cluster

@@ -2,8 +2,8 @@
 # - Also run the script of policy store --for restore. On Kubernetes, restore Jobs have their own
 #   ServiceAccount, which this script does not admit.
 # - If the bucket's default encryption uses a customer managed KMS key, every user or role needs
-#   both kms:GenerateDataKey and kms:Decrypt on that key, including the prune user. Set s3.sse and
-#   s3.kmsKeyId to include them in this policy.
+#   kms:Decrypt on that key. Those that write, including the prune user, also need
+#   kms:GenerateDataKey. Set s3.sse and s3.kmsKeyId to include them in this policy.
 
 # 1. Allow this ServiceAccount to assume the role, using the AWS token of its pods.
 cat > store-trust.json <<'END'

@@ -4,8 +4,8 @@
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
 # - Roles do not restrict an account key, which has full access. A SAS token has its own
-#   permissions: it needs racwl, t for tags, and d only if the role above may delete backups. See
-#   "Access on each store" in the manual.
+#   permissions: it needs rl to read, or racwl to write, t for tags, and d only if the role above
+#   may delete backups. See "Access on each store" in the manual.
 # - The condition limits writes to the receipts of backups that the store did not delete, and to a
 #   small object that is used to read the store's clock.
 # fill in <SUBSCRIPTION>: the Azure subscription ID

@@ -4,10 +4,10 @@
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
 # - Roles do not restrict an account key, which has full access. A SAS token has its own
-#   permissions: it needs racwl, t for tags, and d only if the role above may delete backups. See
-#   "Access on each store" in the manual.
-# - The condition limits writes to receipts and check results, and deletes to damage records. Remove
-#   both permissions if you only need list, show and download.
+#   permissions: it needs rl to read, or racwl to write, t for tags, and d only if the role above
+#   may delete backups. See "Access on each store" in the manual.
+# - The condition limits writes to receipts and check results, and deletes to damage records. --for
+#   read leaves out both.
 # fill in <ISSUER>: the issuer URL of the runs' tokens: kubectl get --raw
 #         /.well-known/openid-configuration | jq -r .issuer (or pass --issuer)
 # fill in <SUBSCRIPTION>: the Azure subscription ID

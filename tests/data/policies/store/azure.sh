@@ -6,8 +6,8 @@
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
 #   give each its own container.
 # - Roles do not restrict an account key, which has full access. A SAS token has its own
-#   permissions: it needs racwl, t for tags, and d only if the role above may delete backups. See
-#   "Access on each store" in the manual.
+#   permissions: it needs rl to read, or racwl to write, t for tags, and d only if the role above
+#   may delete backups. See "Access on each store" in the manual.
 # fill in <SUBSCRIPTION>: the Azure subscription ID
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
 # fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId

@@ -4,8 +4,8 @@
 # - Conditions require uniform bucket-level access. The list permission exposes all object names in
 #   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
 #   own bucket.
-# - The create permission is for receipts and check results, and delete is for damage records. Omit
-#   these roles if you only need list, show and download.
+# - The create permission is for receipts and check results, and delete is for damage records. --for
+#   read leaves out both.
 # fill in <PROJECT>: the Google Cloud project ID
 # fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
 
