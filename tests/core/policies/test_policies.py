@@ -13,6 +13,7 @@ from tests.core.policies.cases import (
     AWS,
     CASES,
     FOLDER,
+    GKE,
     KEYS,
     MINIO,
     cluster,
@@ -285,6 +286,11 @@ def test_the_read_script_leaves_the_identity_of_the_backups_alone(case: str) -> 
     assert not re.search(
         "serviceaccount:openbao|prod-backup-serviceaccount|bao@acme|role-name|chown", printed
     )
+
+
+def test_the_gcs_prune_script_does_not_let_the_backups_service_account_delete() -> None:
+    printed = to_script((SUBJECTS["store"](policy_request(GKE, Purpose.PRUNE)),))
+    assert set(re.findall(r"serviceAccount:([^\s']+)", printed)) == {"<SERVICE-ACCOUNT>"}
 
 
 @pytest.mark.parametrize("purpose", WRITERS)

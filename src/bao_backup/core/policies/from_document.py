@@ -129,14 +129,9 @@ def _apply_purpose(
     Restores have their own ServiceAccount and role, so that a backup run has no permission to restore.
     `restore_login` is their login. If it is None, the backups' auth method is used with a separate role.
     """
-    if purpose is Purpose.PRUNE:
-        # Prune runs share their ServiceAccount with backup runs, which could therefore assume any role given
-        # to it. So pruning always uses keys from a Secret.
-        return replace(
-            request, purpose=purpose, has_static_keys=True, target=replace(request.target, role_arn="")
-        )
-    if purpose is Purpose.READ:
-        # The target's identity may write, so a reader needs keys of its own.
+    if purpose in {Purpose.PRUNE, Purpose.READ}:
+        # Both need keys of their own. The target's identity would let backup runs delete, since they share
+        # their ServiceAccount with prune runs, and it would let a reader write.
         target = replace(request.target, role_arn="")
         return replace(request, purpose=purpose, has_static_keys=True, target=target, annotations={})
     if purpose is not Purpose.RESTORE:
