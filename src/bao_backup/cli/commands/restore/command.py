@@ -50,12 +50,13 @@ Examples:
   bao-backup restore --config clusters.yaml --before 2026-11-22T02:00:00Z
   bao-backup restore --kubernetes --cluster production/vault latest
 \b
-Without a document, into the server at BAO_ADDR, or into another server that
-is initialised and unsealed:
+Without a document, into the server at BAO_ADDR:
   bao-backup restore --target s3://backups --cluster default/vault latest
+Into an unsealed server whose data you do not need, such as staging. A safety
+backup would go into the target, and make the restore pin backups there:
   bao-backup restore --target s3://backups --cluster default/vault latest \\
-    --credentials keys --force --to https://new.example:8200 \\
-    --ca-file ca.crt --token-file token
+    --credentials keys --force --to https://staging.example:8200 \\
+    --ca-file ca.crt --token-file token --no-safety-backup
 If the server requires a client certificate, set BAO_CLIENT_CERT and
 BAO_CLIENT_KEY.
 \b
