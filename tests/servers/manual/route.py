@@ -70,6 +70,8 @@ LEFT_OUT = {
     (how_to("moving"), "Run beside it"): KUBERNETES,
     "helm ": KUBERNETES,
     how_to("keep-it-working"): "needs changes: test_a_year_later and setup/test_break_in paste it",
+    (how_to("retention"), "Remove a leaked secret"): "deletes backups: test_retention_page pastes it",
+    (how_to("retention"), "Move to a new bucket"): "changes the target: test_retention_page pastes it",
     how_to("azure"): CLOUD,
     how_to("gcs"): CLOUD,
     how_to("disaster-recovery"): DISASTER,
