@@ -87,8 +87,12 @@ class Cancellation:
 
     def error(self) -> BaoBackupError | None:
         """Return the error that must end the run, or None to continue. Each call counts as progress."""
-        self._last_progress = time.monotonic()
+        self.record_progress()
         return self.peek_error()
+
+    def record_progress(self) -> None:
+        """Reset the stall timer."""
+        self._last_progress = time.monotonic()
 
     def peek_error(self) -> BaoBackupError | None:
         """Return the error of a cancelled or timed-out run, or None if the run may continue.
@@ -108,8 +112,13 @@ class Cancellation:
         return None
 
     def raise_if_cancelled(self) -> None:
-        """Raise InterruptedRunError or DeadlineError if the run must end."""
-        error = self.error()
+        """Raise InterruptedRunError or DeadlineError if the run must end. Each call counts as progress."""
+        self.record_progress()
+        self.check_while_waiting()
+
+    def check_while_waiting(self) -> None:
+        """Raise like `raise_if_cancelled`, in a loop that waits for a store. Waiting is not progress."""
+        error = self.peek_error()
         if error is not None:
             raise error
 
@@ -128,7 +137,7 @@ class Cancellation:
         has not noticed Ctrl-C gets only `BLOCKED_AFTER_SECONDS`.
         """
         results: list[T] = []
-        self._last_progress = time.monotonic()
+        self.record_progress()
         call = BackgroundCall(lambda: results.append(work()))
         cancelled_at = None
         try:

@@ -37,6 +37,8 @@ class TaskKind[RequestT, PlanT, OutcomeT]:
     build_result: Callable[[OutcomeT, datetime, datetime], Result]
     #: Seconds after a signal or the deadline until `execute` is abandoned.
     grace: float = GRACE_SECONDS
+    #: Whether Ctrl-C abandons a blocked `execute` sooner. See `Cancellation.wait_for`.
+    abandon_if_blocked: bool = False
 
     def run(self, request: RequestT, context: RunContext) -> OutcomeT:
         """Plan and execute the task in this thread, and report its warnings. The caller handles signals."""
@@ -94,7 +96,11 @@ def run_task[RequestT, PlanT, OutcomeT](
             request, plan = _load_and_plan(kind, load, context)
             if on_plan is not None:
                 on_plan(plan)
-            outcome = context.cancellation.wait_for(lambda: kind.execute(request, plan, context), kind.grace)
+            outcome = context.cancellation.wait_for(
+                lambda: kind.execute(request, plan, context),
+                kind.grace,
+                abandon_if_blocked=kind.abandon_if_blocked,
+            )
             task = _FinishedTask(kind.build_result(outcome, started, clock.now()), outcome)
         except BaoBackupError as error:
             task = fail(error, started, clock.now())

@@ -1,10 +1,13 @@
 """Sends the store requests for the next few items in the background, while the caller works on one."""
 
+import math
+import time
 import traceback
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import FIRST_COMPLETED, Future, wait
 from functools import partial
+from typing import NamedTuple
 
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.settings import MIB
@@ -19,6 +22,39 @@ MAX_CALLS = CONCURRENCY + 2
 #: response does not hold up the others.
 MAX_PREFETCHED_BYTES = 16 * MIB
 MAX_PREFETCHED_ITEMS = 3 * MAX_CALLS
+#: This much may be fetched ahead on any line.
+MIN_PREFETCHED_BYTES = MIB // 4
+#: Roughly how many seconds the calls in flight may delay each other.
+MAX_QUEUE_SECONDS = 5.0
+
+
+class _Call[T, R](NamedTuple):
+    item: T
+    size: int
+    started: float
+    future: Future[R]
+
+
+class _Line:
+    """Estimates how many bytes may be in flight, from those that the line has just carried.
+
+    Transfers share a slow line. Too many at once would all time out, where one at a time succeeds.
+    """
+
+    def __init__(self) -> None:
+        self._transfers: deque[tuple[float, int]] = deque(maxlen=MAX_PREFETCHED_ITEMS)
+        #: The duration of the quickest call, which stands for one that waited for no other.
+        self._min_seconds = math.inf
+        self.max_bytes = MIN_PREFETCHED_BYTES
+
+    def record(self, size: int, started: float) -> None:
+        """Update `max_bytes` after a successful call."""
+        now = time.monotonic()
+        self._transfers.append((now, size))
+        self._min_seconds = min(self._min_seconds, now - started)
+        since = now - self._min_seconds - MAX_QUEUE_SECONDS
+        carried = sum(size for ended, size in self._transfers if ended > since)
+        self.max_bytes = min(max(carried, MIN_PREFETCHED_BYTES), MAX_PREFETCHED_BYTES)
 
 
 def prefetch[T, R](
@@ -26,48 +62,55 @@ def prefetch[T, R](
     items: Iterable[T],
     cancellation: Cancellation,
     size: Callable[[T], int] = lambda _item: 0,
-) -> Iterator[tuple[T, Future[R]]]:
+    *,
+    concurrency: int = MAX_CALLS,
+    grace: float = 0.0,
+) -> Generator[tuple[T, Future[R]]]:
     """Call `fetch` for the items concurrently, and yield each item with its finished call, in order.
 
     No request is in flight while the caller handles a failed call, or an item whose `size` exceeds the limit.
     So its own requests get through to a store that throttles. Each transient failure halves the concurrency.
+    The first item is fetched alone, so stopping there wastes nothing.
 
-    The first item is fetched alone, and each consumed item allows one more, so stopping early wastes little.
+    Only a successful call counts as progress of the run. After a cancellation, or when the generator is
+    closed, the calls in flight have `grace` seconds to end.
     """
     upcoming = deque(items)
-    pending: deque[tuple[T, Future[R]]] = deque()
+    pending: deque[_Call[T, R]] = deque()
     running: set[Future[R]] = set()
     failed: set[Future[R]] = set()
-    pending_bytes = 0
+    line = _Line()
     max_pending = 1
-    concurrency = MAX_CALLS
 
     def has_room() -> bool:
-        fits = pending_bytes + size(upcoming[0]) <= MAX_PREFETCHED_BYTES
+        fits = sum(call.size for call in pending) + size(upcoming[0]) <= line.max_bytes
         return fits and len(pending) < max_pending and len(running) < concurrency
 
-    while upcoming or pending:
-        cancellation.raise_if_cancelled()
-        finished = set(filter(Future.done, running))
-        running -= finished
-        failed.update(filter(Future.exception, finished))
-        while not pending or (upcoming and not failed and has_room()):
-            item = upcoming.popleft()
-            call = _start(partial(fetch, item))
-            pending.append((item, call))
-            running.add(call)
-            pending_bytes += size(item)
-        item, call = pending[0]
-        if call in running or (call in failed and running):
-            wait(running, MAX_SLEEP_SECONDS, FIRST_COMPLETED)
-            continue
-        if is_transient(call.exception()):
-            concurrency = max(concurrency // 2, 1)
-        pending.popleft()
-        failed.discard(call)
-        pending_bytes -= size(item)  # before the caller can change the item
-        max_pending = min(max_pending + 1, MAX_PREFETCHED_ITEMS)
-        yield item, call
+    try:
+        while upcoming or pending:
+            cancellation.check_while_waiting()
+            finished = set(filter(Future.done, running))
+            running -= finished
+            failed.update(filter(Future.exception, finished))
+            while not pending or (upcoming and not failed and has_room()):
+                item = upcoming.popleft()
+                pending.append(_Call(item, size(item), time.monotonic(), _start(partial(fetch, item))))
+                running.add(pending[-1].future)
+            item, item_size, started, future = pending[0]
+            if future in running or (future in failed and running):
+                wait(running, MAX_SLEEP_SECONDS, FIRST_COMPLETED)
+                continue
+            if is_transient(future.exception()):
+                concurrency = max(concurrency // 2, 1)
+            if future not in failed and item_size <= MAX_PREFETCHED_BYTES:
+                line.record(item_size, started)
+                cancellation.record_progress()
+            pending.popleft()
+            failed.discard(future)
+            max_pending = min(2 * max_pending, MAX_PREFETCHED_ITEMS)
+            yield item, future
+    finally:
+        wait(running, grace)
 
 
 def is_transient(error: BaseException | None) -> bool:

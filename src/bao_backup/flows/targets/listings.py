@@ -113,7 +113,7 @@ class TargetListings:
         while (slow := self.pending(names)) and self._in_grace_period(seconds):
             with self._report_waiting_for(slow):
                 while not self._calls[slow[0]].wait() and self._in_grace_period(seconds):
-                    self.context.cancellation.raise_if_cancelled()
+                    self.context.cancellation.check_while_waiting()
         ended = [name for name in names if self._calls[name].wait(0)]
         return [target for name in ended if (target := self._result_or_warn(name))]
 
@@ -174,7 +174,7 @@ class TargetListings:
             return first
         with self._report_waiting_for(names):
             while not self._calls[first].wait():
-                self.context.cancellation.raise_if_cancelled()
+                self.context.cancellation.check_while_waiting()
                 ended = [name for name in names if self._calls[name].wait(0)]
                 if ended and not self._in_grace_period():
                     return ended[0]

@@ -93,7 +93,7 @@ def read_ahead(source: Generator[bytes], cancellation: Cancellation) -> Generato
     thread = threading.Thread(target=run, name="read ahead", daemon=True)
     thread.start()
     try:
-        yield from queue.chunks(cancellation.raise_if_cancelled)
+        yield from queue.chunks(cancellation.check_while_waiting)
     finally:
         queue.stop_accepting()
         thread.join(CANCEL_POLL_INTERVAL)

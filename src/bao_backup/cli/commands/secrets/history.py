@@ -13,6 +13,7 @@ from bao_backup.cli.selection.lookup import open_lookup
 from bao_backup.cli.selection.secrets import namespace_option
 from bao_backup.cli.selection.snapshot import SnapshotOpener, opening_options
 from bao_backup.cli.selection.target import select_backups
+from bao_backup.cli.selection.timeouts import load_stall_timeout
 from bao_backup.core.catalog.names import display_id
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import one_line
@@ -61,6 +62,7 @@ def history_command(
     path = namespace + path.lstrip("/")
     selected = select_backups(opening.backups)
     with cancel_on_signals() as stop, create_reporter(quiet=opening.quiet) as reporter:
+        stop.set_stall_timeout(load_stall_timeout(opening.backups))
 
         def warn(warning: str) -> None:
             with reporter.hide_progress():
