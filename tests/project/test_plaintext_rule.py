@@ -21,6 +21,7 @@ PLUMBING = {
     },
     "transfer_with_restarts": {"flows/transfer/writer.py:_upload"},
     "CopyFlow": {"executor/targets/copy_route.py:execute_route"},
+    "CopyUploader": {"flows/targets/copy.py:__init__"},
 }
 #: Each function that opens a target for backups, and the calls that lead from there to the rule.
 JUDGES = {
@@ -68,7 +69,7 @@ def test_snapshots_reach_a_store_only_through_the_snapshot_writer(callers):
 
 def test_each_function_that_opens_a_target_for_backups_has_a_judge(callers):
     """A `CopyFlow` writes only what its `Route` wants, so the route is judged in its place."""
-    writers = callers["SnapshotWriter"] - {"flows/targets/copy.py:__init__"}
+    writers = callers["SnapshotWriter"] - {"flows/targets/copy_upload.py:_writer"}
     routes = {function for function in callers["Route"] if not function.startswith("core/server/")}
     assert writers | routes == set(JUDGES)
 

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 
 from bao_backup.core.check.report import LineState
 from bao_backup.core.documents.restore import RestorePhase
-from bao_backup.flows.verify.verify import VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifyVerdict
 from bao_backup.terminal.table import MIN_TEXT_WIDTH, SHORTENED_NOTICE, STATE_COLOURS, Layout, format_table
 
 KEY = "default/prod/2026-11-22T02-00-00Z-5c7ad90e.snap"

@@ -33,7 +33,7 @@ from bao_backup.executor.browse import BackupServer
 from bao_backup.executor.secrets.restore import RestorePlan
 from bao_backup.flows.secrets.history import History
 from bao_backup.flows.verify.scrub import ScrubOutcome
-from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifiedBackup, VerifyVerdict
 
 __all__ = [
     "BackupServer",

@@ -60,7 +60,7 @@ from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.targets.failover import FailoverCopies
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.flows.verify.scrub import ScrubOutcome
-from bao_backup.flows.verify.verify import VerifiedBackup
+from bao_backup.flows.verify.verdicts import VerifiedBackup
 from bao_backup.host.file_names import absolute_unless_secret
 from bao_backup.ports import Reporter
 from bao_backup.wiring import load_identities, open_store_at, parse_trusted_keys, read_trusted_keys

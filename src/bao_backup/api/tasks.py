@@ -22,7 +22,7 @@ from bao_backup.executor.tasks.prune import PruneRequest
 from bao_backup.executor.tasks.scrub import ScrubRequest
 from bao_backup.executor.tasks.table import COPY, PRUNE, SCRUB
 from bao_backup.flows.verify.scrub import ScrubOutcome
-from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifiedBackup, VerifyVerdict
 
 
 def scrub(selected: SelectedBackups, policy: ScrubPolicy, progress: OnProgress | None) -> ScrubOutcome:

@@ -42,7 +42,7 @@ from bao_backup.flows.retention.plan import measure_store_clock_offset
 from bao_backup.flows.retention.prune import execute_plan
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.targets.copy import CopyFlow
-from bao_backup.flows.verify.verify import VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifyVerdict
 
 pytestmark = pytest.mark.servers
 

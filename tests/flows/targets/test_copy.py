@@ -15,7 +15,8 @@ from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.targets.copies import missing_copies
 from bao_backup.flows.retention.pins import pin_backup
 from bao_backup.flows.targets.copy import CopyFlow, is_same_store, missing_attestations
-from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifiedBackup, VerifyVerdict
+from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.ports import Store
 
 AWAY = StorageUnavailableError("write", "it does not answer")

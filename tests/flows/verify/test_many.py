@@ -12,9 +12,10 @@ from tests.flows.site import PREFIX, Site, snapshot
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageDeniedError, StorageThrottledError
-from bao_backup.flows.storage.prefetch import MAX_CALLS
+from bao_backup.flows.storage.prefetch import MAX_CALLS, MAX_PREFETCHED_BYTES
 from bao_backup.flows.verify import verify
-from bao_backup.flows.verify.verify import VerifyFlow, VerifyVerdict, iter_verdicts
+from bao_backup.flows.verify.verdicts import VerifyVerdict
+from bao_backup.flows.verify.verify import VerifyFlow
 
 #: Newest first. `prefetch` reaches its full concurrency at LATE.
 KEYS = [f"{PREFIX}/2020-11-22T03-{minute:02}-00Z-{minute:08}.snap" for minute in range(3 * MAX_CALLS)][::-1]
@@ -98,7 +99,7 @@ def site_with_faulty_backups():
     good = site.body(repaired)
     for key in (damaged, repaired):
         site.store.put(key, iter([snapshot(9)]))
-    list(iter_verdicts([site.catalogue()[12]], lambda backup: flow_for(site, site.store).verify(backup.key)))
+    list(flow_for(site, site.store).verify_all([site.catalogue()[12]]))
     assert site.catalogue()[12].damaged
     site.store.put(repaired, iter([good]))
     site.store.delete(receipt_key(unproven))
@@ -166,7 +167,7 @@ def test_a_backup_without_a_receipt_has_the_store_to_itself():
 def test_large_backups_are_read_one_at_a_time_and_report_their_progress(monkeypatch):
     site = filled_site()
     size = site.catalogue()[0].size
-    monkeypatch.setattr(verify, "MAX_PREFETCHED_BYTES", size - 1)
+    monkeypatch.setattr(verify, "_MEMORY_PER_BYTE", MAX_PREFETCHED_BYTES)
     totals = []
     monkeypatch.setattr(site.reporter, "progress", lambda done, _total: totals.append(done))
     store = CrowdedStore(site.store)

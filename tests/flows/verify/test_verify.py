@@ -22,7 +22,8 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError, VerificationError
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.verify.verify import VerifyFlow, VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifyVerdict
+from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.ports import Store
 
 

@@ -1,6 +1,6 @@
 """Copies backups from one target into another. A copy task has a route for each source."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from itertools import chain
@@ -36,7 +36,7 @@ from bao_backup.flows.storage.printed_target import target_for_commands
 from bao_backup.flows.targets.copy import CopyFlow, missing_attestations
 from bao_backup.flows.targets.recipients import recipient_warnings
 from bao_backup.flows.transfer.pipeline import create_throttle
-from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifiedBackup
 from bao_backup.wiring import credentials_for_commands
 
 
@@ -165,7 +165,7 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
         if flow.may_have_copied_pin or any(map(was_ever_pinned, route.copies)):
             unexempted = _exempt_pinned_copies(route, context, has_new_pin=flow.may_have_copied_pin)
             warnings += unexempted.warnings
-    copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
+    copied = dict(flow.recipients_by_key)
     earlier_copies = () if routine and target.recipients else route.copies
     warnings += recipient_warnings(
         destination.store, target.recipients, route.wanted, earlier_copies, copied, context
@@ -209,7 +209,7 @@ def describe_skipped(count: int) -> str:
     return f"skipped: {format_count(count, 'unusable backup')} (see bao-backup list)"
 
 
-def _describe_broken_plain_copies(route: Route, copied: Sequence[str]) -> Iterator[str]:
+def _describe_broken_plain_copies(route: Route, copied: Iterable[str]) -> Iterator[str]:
     """Yield a warning for each broken plaintext backup that remains next to its new encrypted copy.
 
     A target with recipients gets no plaintext, so the copy cannot replace it.

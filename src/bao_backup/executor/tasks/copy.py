@@ -52,7 +52,7 @@ from bao_backup.flows.retention.turns import check_newest_is_own
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.default_lock import find_missing_lock
 from bao_backup.flows.storage.real_times import with_real_times
-from bao_backup.flows.verify.verify import VerifiedBackup
+from bao_backup.flows.verify.verdicts import VerifiedBackup
 
 
 class Holds(NamedTuple):

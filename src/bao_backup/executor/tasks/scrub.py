@@ -17,7 +17,8 @@ from bao_backup.executor.tasks.verdicts import count_recorded_damage, result_fro
 from bao_backup.flows.attestations.last_checks import find_last_verification
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.scrub import ScrubOutcome, scrub, trusted_verification_times
-from bao_backup.flows.verify.verify import VerifyFlow, VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifyVerdict
+from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.terminal.warnings import WARNING_PREFIX
 
 

@@ -12,7 +12,7 @@ from bao_backup.core.errors.drill import DAMAGE_REASONS
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.executor.targets.selected import SelectedBackups
-from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifiedBackup, VerifyVerdict
 
 
 def collect_verdicts(

@@ -24,7 +24,11 @@ from bao_backup.flows.storage.read import needs_identity
 from bao_backup.flows.verify.reader import read_contents
 from bao_backup.flows.verify.scrub import still_damaged_verdict
 from bao_backup.flows.verify.source import SnapshotSource
-from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, VerifyVerdict, failed_verdict
+from bao_backup.flows.verify.verdicts import VerifiedBackup, VerifyVerdict, failed_verdict
+from bao_backup.flows.verify.verify import VerifyFlow
+
+#: A cancelled verification has nothing to clean up. This is enough to return the verdicts so far.
+GRACE_SECONDS = 1.0
 
 
 class VerifyRequest(NamedTuple):
@@ -137,4 +141,4 @@ def _build_file_result(outcome: VerifyOutcome, started: datetime, finished: date
     return replace(build_result(outcome, started, finished), warnings=())
 
 
-VERIFY_FILE = TaskKind("verify", _open_file, _verify_file, _build_file_result)
+VERIFY_FILE = TaskKind("verify", _open_file, _verify_file, _build_file_result, GRACE_SECONDS)

@@ -5,9 +5,10 @@ is good, but until a user accepts it, retention must not drop the others, which 
 Backup runs use `InventoryWatch`, and copies go through `copy_continuity`.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
+from functools import partial
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -63,7 +64,7 @@ from bao_backup.ports import Store
 #: The maximum number of predecessors to compare with, if their own runs made no comparison.
 _MAX_PREDECESSORS = 5
 #: How many receipts are read to find them: another cluster may share the folder, and be backed up more often.
-_MAX_RECEIPTS = 50
+MAX_RECEIPTS = 50
 _TOOL = f"bao-backup {__version__}"
 
 
@@ -87,6 +88,7 @@ def compare_with_predecessors(
     backups: Iterable[StoredBackup],
     percent: int,
     trusted: Sequence[PublicKey] = (),
+    read: Callable[[str], Receipt] | None = None,
 ) -> Comparison:
     """Compare the backup of `receipt` with earlier backups, to detect a fork or a loss of data.
 
@@ -94,7 +96,8 @@ def compare_with_predecessors(
     one predecessor is enough. If that one was never compared itself, the comparison continues with older
     ones.
 
-    `backups` are the cluster's backups in `store`, newest first. Writes nothing. Raises StorageError.
+    `backups` are the cluster's backups in `store`, newest first. `read` replaces `read_trusted_receipt` for
+    them. Writes nothing. Raises StorageError.
     """
     name = parse_key(receipt.key, receipt.key.rpartition("/")[0])
     now = receipt.finished
@@ -111,7 +114,8 @@ def compare_with_predecessors(
     relayed = [backup for backup in earlier if backup.relayed]
     surplus_keys = {backup.key for backup in relayed[_MAX_PREDECESSORS:]}
     candidates = [backup for backup in earlier if backup.key not in surplus_keys]
-    predecessors = _Predecessors(store, receipt, taken, candidates, trusted)
+    read = read or partial(read_trusted_receipt, store, trusted=trusted)
+    predecessors = _Predecessors(read, receipt, taken, candidates)
 
     def with_cause(mark: ShrunkBackup, before: Receipt) -> ShrunkBackup:
         """Add the restore that caused the loss to the mark, if there is one."""
@@ -168,17 +172,15 @@ class _Predecessors:
 
     def __init__(
         self,
-        store: Store,
+        read: Callable[[str], Receipt],
         receipt: Receipt,
         taken: datetime,
         earlier: Sequence[StoredBackup],
-        trusted: Sequence[PublicKey],
     ) -> None:
-        self._store = store
+        self._read = read
         self._cluster_id = receipt.cluster.id
         self._taken = taken
-        self._earlier = earlier[:_MAX_RECEIPTS]
-        self._trusted = trusted
+        self._earlier = earlier[:MAX_RECEIPTS]
         #: How many of the receipts read so far count, excluding relayed ones.
         self.counted = 0
         #: The newest receipt that does not count: of another cluster, adopted or moved. It can still reveal a
@@ -203,7 +205,7 @@ class _Predecessors:
     def _read_if_predecessor(self, backup: StoredBackup) -> Receipt | None:
         """Return the backup's receipt, if the backup counts and did not start after the new one."""
         try:
-            receipt = read_trusted_receipt(self._store, backup.key, self._trusted)
+            receipt = self._read(backup.key)
         except ObjectNotFoundError, VerificationError:
             return None
         if (receipt.taken or backup.taken) > self._taken:

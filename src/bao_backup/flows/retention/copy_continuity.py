@@ -3,8 +3,9 @@
 The source may not know of the break: it may have been emptied, or never had the backups before it.
 """
 
+from collections import deque
 from collections.abc import Iterable, Sequence
-from functools import cached_property
+from functools import cached_property, lru_cache, partial
 
 from msgspec.structs import replace
 
@@ -17,7 +18,13 @@ from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.retention.continuity import ContinuityBreak, Mark, break_from_mark, is_explained
-from bao_backup.flows.retention.continuity import compare_pair, compare_with_predecessors, write_mark
+from bao_backup.flows.attestations.signatures import read_trusted_receipt
+from bao_backup.flows.retention.continuity import (
+    MAX_RECEIPTS,
+    compare_pair,
+    compare_with_predecessors,
+    write_mark,
+)
 from bao_backup.flows.retention.holds import read_acceptances, read_known_breaks
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.ports import Reporter, Store
@@ -56,6 +63,11 @@ class CopyContinuity:
         self._acceptance_source = acceptance_source
         #: The breaks whose marks were copied or written during this run.
         self._new_breaks: list[ContinuityBreak] = []
+        #: The receipts of the latest copies. Some may not be stored yet.
+        self._admitted: deque[Receipt] = deque(maxlen=MAX_RECEIPTS)
+        # Many copies have the same neighbour, and all later copies wait for each request here.
+        self._read_trusted = lru_cache(MAX_RECEIPTS)(partial(read_trusted_receipt, store, trusted=trusted))
+        self._read_successor = lru_cache(1)(partial(read_receipt, store))
 
     def missing_marks(self, receipt: Receipt) -> list[Mark]:
         """Return the marks that this backup needs here, except for events already marked or accepted.
@@ -64,19 +76,20 @@ class CopyContinuity:
         """
         try:
             comparison = compare_with_predecessors(
-                self._store, receipt, self._backups, self._percent, self._trusted
+                self._store, receipt, self._backups, self._percent, self._trusted, self._read_predecessor
             )
         except ObjectArchivedError as error:  # retention keeps a backup whose receipt it cannot read
             self._reporter.report(f"{receipt.key} was not compared with the previous backup: {error.why}")
             return []
         return self._unexplained_marks(receipt.key, comparison.marks)
 
-    def admit(self, copy: StoredBackup, receipt: Receipt, copied_breaks: Iterable[ContinuityBreak]) -> None:
+    def admit(self, copy: StoredBackup, receipt: Receipt, copied_breaks: Iterable[ContinuityBreak]) -> bool:
         """Compare a new copy with its neighbours, write the missing marks, and add it to the backups.
 
         Call this when everything but its `receipt` is stored. `copied_breaks` are the breaks whose marks were
-        copied with it. Raises StorageError.
+        copied with it. Returns whether there is a new mark. Raises StorageError.
         """
+        known_breaks = len(self._new_breaks)
         self._new_breaks += copied_breaks
         self._write_marks(receipt, self.missing_marks(receipt))
         if (successor := self._find_uncompared_successor(copy, receipt)) is not None:
@@ -87,6 +100,13 @@ class CopyContinuity:
         )
         others = (backup for backup in self._backups if backup.key != arrived.key)
         self._backups = sorted((arrived, *others), key=age_sort_key, reverse=True)
+        self._admitted.appendleft(receipt)
+        return len(self._new_breaks) > known_breaks
+
+    def _read_predecessor(self, key: str) -> Receipt:
+        return next(
+            (receipt for receipt in self._admitted if receipt.key == key), None
+        ) or self._read_trusted(key)
 
     def _find_uncompared_successor(self, copy: StoredBackup, receipt: Receipt) -> Receipt | None:
         """Return the receipt of the cluster's next backup, if that was in the target before this run.
@@ -98,7 +118,7 @@ class CopyContinuity:
         if not later or later[-1].key not in self._preexisting_keys or copy.kind in EXPLICIT_ONLY_KINDS:
             return None
         try:
-            successor = read_receipt(self._store, later[-1].key)
+            successor = self._read_successor(later[-1].key)
         except ObjectNotFoundError, ObjectArchivedError, VerificationError:
             return None  # it justifies no deletion
         if receipt.taken is None or successor.taken is None or successor.taken < receipt.taken:

@@ -1,9 +1,9 @@
 """Copies backups to another store under the same keys, where they count and verify like the originals."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
+from dataclasses import replace
 
-from bao_backup.core.attestations.predicates import SignedReceipt
 from bao_backup.core.attestations.statement import (
     MAX_ATTESTATION_BYTES,
     AttestationKind,
@@ -19,52 +19,37 @@ from bao_backup.core.catalog.names import (
     receipt_key,
     twin_key,
 )
-from bao_backup.core.catalog.receipt import MAX_RECEIPT_BYTES, Receipt, decode_receipt, encode_receipt
-from bao_backup.core.errors.base import InternalError
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.errors.base import InternalError, InterruptedRunError
 from bao_backup.core.errors.storage import (
-    ObjectChangedError,
-    ObjectExistsError,
     ObjectNotFoundError,
     StorageError,
 )
-from bao_backup.core.errors.verification import DecryptedDiffersError, StoredDiffersError, VerificationError
+from bao_backup.core.errors.verification import StoredDiffersError, VerificationError
 from bao_backup.core.retention.holds import MARK_KINDS, MARKS_BY_RELEASE, PINNED, pin_keys
 from bao_backup.core.run.full_target import writing_to_target
-from bao_backup.core.snapshot.contents import Contents
-from bao_backup.core.snapshot.reader import ArchiveReader
-from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.attestations.signatures import verify_receipt_signature
-from bao_backup.flows.attestations.statements import read_attestation, record_fallback, record_verification
 from bao_backup.flows.retention.copy_continuity import CopyContinuity
 from bao_backup.flows.retention.holds import read_breaks
 from bao_backup.flows.retention.release import copy_unless_present, was_released
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import (
-    check_against_receipt,
+    CONCURRENCY,
     head_if_exists,
-    read_fingerprint,
     read_receipt,
     read_small,
 )
-from bao_backup.flows.transfer.pipeline import Throttle, VerifiedStream
-from bao_backup.flows.transfer.writer import SnapshotWriter
+from bao_backup.flows.targets.copy_upload import CopyUploader, Upload, open_backup, record_relay, write_small
+from bao_backup.flows.targets.turns import Turn, line_up
+from bao_backup.flows.transfer.pipeline import ABORT_GRACE_SECONDS, Throttle
 from bao_backup.flows.verify.damage import (
-    CORRUPTION_ERRORS,
-    clear_damage,
     content_damage_error,
     find_content_damage,
-    read_damage_mark,
     record_damage,
     shares_damage,
 )
-from bao_backup.flows.verify.reader import read_chunks, read_ciphertext
-from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource
-from bao_backup.flows.verify.verify import (
-    VerifiedBackup,
-    VerifyVerdict,
-    failed_verdict,
-    iter_verdicts,
-)
+from bao_backup.flows.verify.many import ALONE, Attempt, ManyBackups
+from bao_backup.flows.verify.source import DamageRecorder
+from bao_backup.flows.verify.verdicts import VerifiedBackup, VerifyVerdict, failed_verdict
 from bao_backup.ports import Store
 
 #: Attestations about the stored bytes and their origin. They do not apply to a copy.
@@ -78,6 +63,10 @@ _STORE_LOCAL_KINDS: set[str] = {
 _UNSYNCED_KINDS = _STORE_LOCAL_KINDS | MARK_KINDS
 #: Holds and releases. Each target may have its own under the same name, which a copy leaves alone.
 _HOLD_KINDS = {PINNED, *MARK_KINDS, *MARKS_BY_RELEASE}
+#: Each copy has one request in flight, in one of two stores.
+_MAX_COPIES = 2 * CONCURRENCY
+#: A small backup is in memory as it was read, and as it is sent.
+_MEMORY_PER_BYTE = 2
 
 
 def _good_copies_by_plain_key(copies: Iterable[StoredBackup]) -> dict[str, StoredBackup]:
@@ -139,7 +128,7 @@ def is_same_store(
 
 
 class CopyFlow:
-    """Copies whole backups from one store into another, one after the other. It deletes nothing.
+    """Copies whole backups from one store into another, small ones concurrently. It deletes nothing.
 
     Args:
         source: where the backups are.
@@ -156,6 +145,7 @@ class CopyFlow:
 
     Attributes:
         may_have_copied_pin: whether it has tried to copy a pin. A failed write may still have stored it.
+        recipients_by_key: the key of each backup that it has copied, with the recipients of its copy.
     """
 
     def __init__(  # noqa: PLR0913 - the last ones are optional
@@ -175,15 +165,21 @@ class CopyFlow:
     ) -> None:
         self._destination_name = destination_name
         self._attestations_by_copy = {copy.key: copy.attestations for copy in copies}
-        self._keys_to_decrypt = decrypt_keys
         self._continuity = continuity
-        self._writer = SnapshotWriter(destination, recipients, context, limit)
         self._source = source
         self._destination = destination
         self._context = context
-        self._trusted = trusted
-        self._recorder = recorder
+        self._attempt = Attempt(context, recorder or DamageRecorder())
+        self._uploader = CopyUploader(
+            source, destination, context, recorder, trusted, limit, recipients, decrypt_keys
+        )
+        #: The snapshots that are stored, but have no receipt yet. A second attempt does not upload them
+        #: again: the target may have locked them.
+        self._uploads: dict[str, Upload] = {}
+        #: The verdicts of the copies that were completed before their turn.
+        self._unreported: dict[str, VerifiedBackup] = {}
         self.may_have_copied_pin = False
+        self.recipients_by_key: dict[str, tuple[str, ...]] = {}
 
     def sweep(self, prefix: str) -> None:
         """Remove unfinished uploads of killed runs from the destination. A failure is only reported."""
@@ -221,14 +217,30 @@ class CopyFlow:
 
     def copy_all(self, backups: Sequence[StoredBackup]) -> Iterator[VerifiedBackup]:
         """Copy the backups, and yield a verdict for each, except those that retention deleted meanwhile."""
+        ordered = self._copy_order(backups)
+        turns = line_up(backup.key for backup in ordered)
 
-        def copy(backup: StoredBackup) -> VerifiedBackup:
-            with writing_to_target(self._destination_name):
-                return self.copy(backup)
+        def copy(backup: StoredBackup, attempt: Attempt) -> VerifiedBackup:
+            return self._copy(backup, attempt, turns[backup.key])
 
-        for verified in iter_verdicts(self._copy_order(backups), copy):
-            if verified.reason != ObjectNotFoundError.reason or self._has_receipt(verified.key):
-                yield verified
+        many = ManyBackups(
+            copy, self._attempt, self._announce, self._memory, _MAX_COPIES, ABORT_GRACE_SECONDS
+        )
+        try:
+            for verified in many.verdicts(ordered):
+                turns[verified.key].pass_on()  # a backup that has failed for good holds up no other
+                self._unreported.pop(verified.key, None)
+                if verified.reason != ObjectNotFoundError.reason or self._has_receipt(verified.key):
+                    yield verified
+        except InterruptedRunError:
+            yield from tuple(self._unreported.values())
+            raise
+
+    def _memory(self, backup: StoredBackup) -> int:
+        """The memory for `ManyBackups`. A backup with a hold, or with an earlier copy, goes alone."""
+        has_copy = not self._attestations_by_copy.keys().isdisjoint((backup.key, twin_key(backup.key)))
+        has_hold = bool(parse_attestation_keys(backup.attestations, _HOLD_KINDS))
+        return ALONE if has_copy or has_hold else backup.size * _MEMORY_PER_BYTE
 
     def _copy_order(self, backups: Sequence[StoredBackup]) -> Sequence[StoredBackup]:
         """Return the backups, which are newest first, in the order in which to copy them.
@@ -285,8 +297,8 @@ class CopyFlow:
                 continue
             self._context.cancellation.raise_if_cancelled()
             try:
-                original = self._open(self._source, key)
-                copy = self._open(self._destination, good_copies[plain_key(key)].key)
+                original = open_backup(self._source, key, self._context)
+                copy = open_backup(self._destination, good_copies[plain_key(key)].key, self._context)
                 damaged = find_content_damage(original)
             except (StorageError, VerificationError) as error:
                 yield failed_verdict(key, error)
@@ -296,16 +308,13 @@ class CopyFlow:
                     key, record_damage(copy, content_damage_error(copy, damaged), damaged.reason)
                 )
 
-    def _open(self, store: Store, key: str) -> SnapshotSource:
-        return SnapshotSource(store, store.head(key), self._context, read_receipt(store, key))
-
     def _copy_attestation(self, name: str, copy_key: str) -> None:
         self.may_have_copied_pin |= bool(pin_keys([name]))
         if parse_attestation_keys([name], _HOLD_KINDS):
             copy_unless_present(self._source, self._destination, name, copy_key)
         else:
             body = read_small(self._source, name, MAX_ATTESTATION_BYTES)
-            self._write_small(companion_key_for(copy_key, name), body)
+            write_small(self._destination, companion_key_for(copy_key, name), body)
 
     def _has_receipt(self, key: str) -> bool:
         """Whether the backup's receipt is still in the source. Retention deletes the receipt first."""
@@ -314,179 +323,46 @@ class CopyFlow:
     def copy(self, backup: StoredBackup) -> VerifiedBackup:
         """Copy one backup: the snapshot first, then its attestations, and its receipt last.
 
-        Raises ArchiveError or StoredDiffersError if the backup does not match its receipt, which leaves no
-        copy. Also raises UntrustedBackupError and StorageError.
+        Raises like `CopyUploader.upload`.
         """
+        self._context.reporter.report(self._announce(backup.key))
+        return self._copy(backup, self._attempt, Turn(None))
+
+    def _announce(self, key: str) -> str:
+        return f"copying {self._source.location}/{key} to {self._destination.location}"
+
+    def _copy(self, backup: StoredBackup, attempt: Attempt, turn: Turn) -> VerifiedBackup:
+        """Make one attempt at a copy. Only its comparison with the other copies waits for its `turn`."""
         key = backup.key
-        body = read_small(self._source, receipt_key(key), MAX_RECEIPT_BYTES)
-        receipt = decode_receipt(body, key)
-        if self._trusted:
-            verify_receipt_signature(self._source, receipt, self._trusted)
-        if self._writer.recipients and not receipt.encryption:
-            self._copy_encrypting(backup, receipt)
-        elif key in self._keys_to_decrypt and not self._is_signed_encrypted(backup):
-            self._copy_decrypting(backup, receipt)
-        else:
-            self._record_relay(backup, key, receipt)
-            existing = head_if_exists(self._destination, key)
-            if existing is None or not self._verify_copy(receipt, existing):
-                self._upload(receipt)
-                # The object that it replaced may be recorded as damaged.
-                if existing is not None:
-                    self._verify_upload(receipt)
+        with closing(turn), writing_to_target(self._destination_name):
+            if key not in self._uploads:
+                uploader = replace(self._uploader, context=attempt.context, recorder=attempt.recorder)
+                self._uploads[key] = uploader.upload(backup)
+            original, receipt, write_receipt = self._uploads[key]
             self._write_companions(backup, receipt)
-            self._write_small(receipt_key(key), body)
-        return VerifiedBackup(key=key, verdict=VerifyVerdict.COPIED, size=receipt.size, sha256=receipt.sha256)
+            turn.wait()
+            is_marked = self._continuity is not None and self._continuity.admit(
+                backup, receipt, read_breaks(self._source, backup)
+            )
+            if not is_marked:  # otherwise, no later copy may count before this one
+                turn.pass_on()
+            write_receipt()
+            turn.pass_on()
+        del self._uploads[key]
+        self.recipients_by_key[key] = receipt.recipients
+        verdict = VerifiedBackup(
+            key=key, verdict=VerifyVerdict.COPIED, size=original.size, sha256=original.sha256
+        )
+        self._unreported[key] = verdict
+        return verdict
 
     def _write_companions(self, backup: StoredBackup, receipt: Receipt) -> None:
-        """Write the attestations and marks that a copy needs before its `receipt` makes it count."""
+        """Write the attestations that a copy needs before its `receipt` makes it count."""
         # Write `relayed` again: during the upload, a prune may have deleted it as an orphan.
-        self._record_relay(backup, receipt.key, receipt)
+        record_relay(self._destination, backup, receipt.key, receipt)
         # The twin's pins go first: an `unpin` of the broken file releases only the pins that no twin has.
         for name in pin_keys(self._attestations_by_copy.get(twin_key(receipt.key), ())):
             with suppress(ObjectNotFoundError):  # unpinned since the LIST
                 copy_unless_present(self._destination, self._destination, name, receipt.key)
         for name in (*_exclude_kinds(backup.attestations, _STORE_LOCAL_KINDS), *backup.unknown):
             self._copy_attestation(name, receipt.key)
-        if self._continuity is not None:
-            self._continuity.admit(backup, receipt, read_breaks(self._source, backup))
-
-    def _record_relay(self, backup: StoredBackup, key: str, receipt: Receipt) -> None:
-        """Write the `relayed` attestation for the copy `key`, if it comes unsigned from a fallback target.
-
-        A later copy from a fallback may replace only an object that has this attestation.
-        """
-        if backup.relayed:
-            record_fallback(
-                self._destination, AttestationKind.RELAYED, key, receipt, receipt.finished or backup.taken
-            )
-
-    def _upload(self, receipt: Receipt) -> tuple[Stored, Contents]:
-        self._context.reporter.report(
-            f"copying {self._source.location}/{receipt.key} to {self._destination.location}"
-        )
-        write = self._writer.write_ciphertext if receipt.encryption else self._writer.write
-        return write(receipt.key, lambda: self._read_original(receipt))
-
-    def _verify_upload(self, receipt: Receipt, *ruled_out: type[VerificationError]) -> None:
-        """Read a new copy back with `_verify_copy`, and raise ObjectChangedError if it does not match."""
-        if not self._verify_copy(receipt, self._destination.head(receipt.key), *ruled_out):
-            raise ObjectChangedError(f"copy {receipt.key}", "the new copy differs from the uploaded data")
-
-    def _copy_encrypting(self, backup: StoredBackup, original: Receipt) -> None:
-        """Store an encrypted copy of a plain backup.
-
-        No two encryptions are identical, so an existing object is replaced, together with its receipt.
-        """
-        key = self._writer.key_for(original.key)
-        existing = head_if_exists(self._destination, key)
-        existing_receipt = head_if_exists(self._destination, receipt_key(key))
-        if existing_receipt is not None:
-            if read_receipt(self._destination, key).before_encryption() != original:
-                raise ObjectExistsError(
-                    f"copy {original.key}", "the target has a different receipt for this backup"
-                )
-            if existing:
-                copy = self._open(self._destination, key)
-                damaged = find_content_damage(copy)
-                if damaged and damaged.reason != DecryptedDiffersError.reason:
-                    raise content_damage_error(copy, damaged)
-        self._record_relay(backup, key, original)
-        uploaded, contents = self._upload(original)
-        receipt = original.of_object(contents)
-        self._write_companions(backup, receipt)
-        head = self._destination.head(key)
-        if (
-            head.etag != uploaded.etag
-            and read_fingerprint(self._destination, head, self._context) != receipt.stored
-        ):
-            raise ObjectChangedError(f"copy {original.key}", "another run has replaced the new copy")
-        # Check again: a concurrent run may have written a receipt.
-        existing_receipt = head_if_exists(self._destination, receipt_key(key))
-        if existing_receipt:
-            self._destination.replace(existing_receipt, encode_receipt(receipt))
-        else:
-            self._write_small(receipt_key(key), encode_receipt(receipt))
-        if existing or existing_receipt:
-            self._verify_upload(receipt, DecryptedDiffersError)
-
-    def _is_signed_encrypted(self, backup: StoredBackup) -> bool:
-        """Whether the backup's signature covers the encrypted object, and so would not fit a plain copy."""
-        names = parse_attestation_keys(backup.attestations, {AttestationKind.TAKEN})
-        return any(read_attestation(self._source, name, SignedReceipt).subject_is_encrypted for name in names)
-
-    def _copy_decrypting(self, backup: StoredBackup, encrypted: Receipt) -> None:
-        """Store a plaintext copy of an encrypted backup. The destination may still have its receipt."""
-        plain = encrypted.before_encryption()
-        existing = head_if_exists(self._destination, plain.key)
-        existing_receipt = head_if_exists(self._destination, receipt_key(plain.key))
-        if existing_receipt is not None and read_receipt(self._destination, plain.key) != plain:
-            raise ObjectExistsError(
-                f"copy {encrypted.key}", "the target has a different receipt for this backup"
-            )
-        self._record_relay(backup, plain.key, plain)
-        if existing is None or not self._verify_copy(plain, existing):
-            origin = f"{self._source.location}/{encrypted.key}"
-            self._context.reporter.report(f"decrypting {origin} into {self._destination.location}")
-            self._writer.write(plain.key, lambda: self._read_snapshot(self._open_original(encrypted)))
-            if existing or existing_receipt:  # it may be recorded as damaged
-                self._verify_upload(plain)
-        self._write_companions(backup, plain)
-        if existing_receipt is None:
-            self._write_small(receipt_key(plain.key), encode_receipt(plain))
-
-    def _verify_copy(self, receipt: Receipt, stored: Stored, *ruled_out: type[VerificationError]) -> bool:
-        """Read an object in the destination, and return whether it matches the receipt.
-
-        A matching object may already exist if an earlier run was killed before it wrote the receipt. A match
-        clears the copy's `damaged` marks for corrupt bytes, and for the errors in `ruled_out`. Raises
-        VerificationError if another `damaged` mark remains.
-        """
-        try:
-            check_against_receipt(receipt, read_fingerprint(self._destination, stored, self._context))
-        except ObjectNotFoundError, VerificationError:
-            return False
-        copy = SnapshotSource(self._destination, stored, self._context, receipt)
-        if damaged := clear_damage(copy, *CORRUPTION_ERRORS, *ruled_out):
-            raise content_damage_error(copy, damaged)
-        if read_damage_mark(copy):  # the credentials for copies may not delete the mark
-            now = max(self._context.clock.now(), stored.modified)  # the store's clock may be ahead
-            record_verification(self._destination, stored, receipt.sha256, now)
-        return True
-
-    def _read_original(self, receipt: Receipt) -> VerifiedStream:
-        """Yield the stored bytes of a backup in the source, and finally its `Contents`.
-
-        If the bytes do not match the receipt, this raises before the last item, so the upload never
-        completes.
-        """
-        source = self._open_original(receipt)
-        if receipt.encryption:
-            yield from read_ciphertext(source)
-            size, sha256 = receipt.plain
-            yield Contents(
-                size=size,
-                sha256=sha256,
-                meta=receipt.snapshot,
-                members=receipt.members,
-                inventory=receipt.inventory,
-            )
-        else:
-            yield from self._read_snapshot(source)
-
-    def _open_original(self, receipt: Receipt) -> SnapshotSource:
-        stored = self._source.head(receipt.key)
-        return SnapshotSource(self._source, stored, self._context, receipt, self._recorder)
-
-    def _read_snapshot(self, source: SnapshotSource) -> VerifiedStream:
-        reader = ArchiveReader(with_inventory=False)
-        yield from read_chunks(source, reader)
-        yield reader.finish()
-
-    def _write_small(self, key: str, body: bytes) -> None:
-        """Write a small object to the destination. An identical existing object is not an error."""
-        try:
-            self._destination.create(key, body)
-        except ObjectExistsError:
-            if read_small(self._destination, key, len(body)) != body:
-                raise

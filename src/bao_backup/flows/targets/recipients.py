@@ -7,7 +7,7 @@ identity for one of them.
 """
 
 import math
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 
 from bao_backup.core.catalog.backups import StoredBackup
@@ -37,7 +37,7 @@ def recipient_warnings(
     recipients: Sequence[str],
     backups: Sequence[StoredBackup],
     copies: Sequence[StoredBackup],
-    copied: Collection[str],
+    copied: Mapping[str, tuple[str, ...]],
     context: RunContext,
 ) -> Iterator[str]:
     """Yield warnings about the encryption of the copies of `backups`, from this run or an earlier one.
@@ -47,7 +47,7 @@ def recipient_warnings(
         recipients: that target's recipients.
         backups: the selected originals, newest first.
         copies: what the target held before this run.
-        copied: the keys of the originals that this run has copied.
+        copied: the keys of the originals that this run has copied, with the recipients of their copies.
         context: the run's context.
     """
     if not recipients:
@@ -72,18 +72,20 @@ def recipient_warnings(
         except StorageError, VerificationError:
             return ()
 
-    recipients_by_key: dict[str, tuple[str, ...] | None] = {}
+    recipients_by_key: dict[str, tuple[str, ...] | None] = {
+        key: actual for key, actual in copied.items() if is_encrypted(key)
+    }
 
     def read_and_check(keys: Iterable[str]) -> list[str]:
         """Read the receipts of these copies, and return the warnings about all copies read so far."""
-        unread_keys = sorted(filter(is_encrypted, set(keys) - recipients_by_key.keys()))
+        unread_keys = sorted(set(keys) - recipients_by_key.keys())
         recipients_by_key.update(map_concurrently(read_recipients, unread_keys))
         existing = {key: actual for key, actual in recipients_by_key.items() if actual is not None}
         return list(describe_recipient_mismatches(recipients, existing, store.location))
 
     # Recipients change rarely. So a copy after each backup need not read the receipts of all earlier ones.
     step = max(1, math.ceil(len(earlier_keys) / _MAX_SAMPLES))
-    if read_and_check((*copied, *earlier_keys[::step], *earlier_keys[-1:])):
+    if read_and_check((*earlier_keys[::step], *earlier_keys[-1:])):
         yield from read_and_check(earlier_keys)
 
 

@@ -1,5 +1,6 @@
 """A store wrapper that times out early, so that a fallback target can take the backup."""
 
+import threading
 import time
 from collections.abc import Callable, Iterator
 from typing import Any, cast
@@ -45,6 +46,9 @@ class _FailFastStore:
         self._doing = "open the target"
         #: The total time spent in failed calls. Retries at several levels would add up to many minutes.
         self._failed_seconds = 0.0
+        #: When the last of them ended. Other calls count only from then on, so that overlaps count once.
+        self._failed_at = time.monotonic()
+        self._lock = threading.Lock()
         self.bare = self._call_with_timeout(lambda _: open_store())
         self._doing = f"access {self.bare.location}"
 
@@ -103,15 +107,18 @@ class _FailFastStore:
 
         def stalled_seconds() -> float:
             progress_time = last_progress[0]
-            return time.monotonic() - progress_time if progress_time else 0.0
+            return time.monotonic() - max(progress_time, self._failed_at) if progress_time else 0.0
 
         while not call.wait():
-            self._raise_if_timed_out(stalled_seconds())
+            with self._lock:
+                self._raise_if_timed_out(stalled_seconds())
         try:
             call.raise_if_failed()
         except StorageError as error:
             if error.transient or isinstance(error, StorageUnreachableError):
-                self._failed_seconds += stalled_seconds()
+                with self._lock:
+                    self._failed_seconds += stalled_seconds()
+                    self._failed_at = time.monotonic()
             raise
         return results[0]
 

@@ -36,14 +36,16 @@ def create_throttle(
     """Return a throttle for an average of `rate` bytes per second, or None if `rate` is 0 (unlimited).
 
     A burst after idling is limited to one second's worth of bytes, and to one part. `wait` raises when the
-    run is cancelled, as `Cancellation.wait` does.
+    run is cancelled, as `Cancellation.wait` does. Concurrent uploads may share the throttle.
     """
     if not rate:
         return None
     rate_limit = RateLimit(rate, min(rate, part_size))
+    lock = threading.Lock()
 
     def throttle(size: int) -> None:
-        delay = rate_limit.reserve(size, clock.monotonic())
+        with lock:
+            delay = rate_limit.reserve(size, clock.monotonic())
         if delay:
             wait(delay)
 

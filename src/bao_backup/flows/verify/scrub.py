@@ -20,7 +20,8 @@ from bao_backup.core.values import Value
 from bao_backup.core.verify.scrub import ScrubPlan, fits_budget
 from bao_backup.flows.attestations.statements import read_attestation
 from bao_backup.flows.storage.read import Readable, map_concurrently
-from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, failed_verdict
+from bao_backup.flows.verify.verdicts import VerifiedBackup, failed_verdict
+from bao_backup.flows.verify.verify import VerifyFlow
 
 #: Failures that use none of the byte budget. Such backups are due at every scrub, and would exhaust it.
 _UNREADABLE_REASONS = {error.reason for error in (ObjectArchivedError, StorageDeniedError, StorageKeyError)}

@@ -4,11 +4,8 @@ The result is stored next to the backup as a `verified` or `damaged` attestation
 count as good until a later verification succeeds. In what may be another tool's folder, nothing is stored.
 """
 
-import traceback
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from enum import StrEnum
 
 from msgspec.structs import asdict
 
@@ -25,21 +22,15 @@ from bao_backup.core.catalog.receipt import (
     encode_receipt,
 )
 from bao_backup.core.catalog.unmanaged import is_backup_key
-from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.storage import (
     ObjectExistsError,
-    ObjectNotFoundError,
-    ReadingsDifferError,
     StorageError,
 )
-from bao_backup.core.errors.verification import DecryptedDiffersError, VerificationError
+from bao_backup.core.errors.verification import DecryptedDiffersError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.values import Value
-from bao_backup.core.verify.levels import Level
 from bao_backup.flows.attestations.statements import record_verification
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.prefetch import MAX_PREFETCHED_BYTES, is_transient, prefetch
 from bao_backup.flows.storage.read import (
     check_against_receipt,
     needs_identity,
@@ -53,6 +44,7 @@ from bao_backup.flows.verify.damage import (
     content_damage_error,
     find_content_damage,
 )
+from bao_backup.flows.verify.many import ALONE, Attempt, ManyBackups
 from bao_backup.flows.verify.reader import check_backup
 from bao_backup.flows.verify.source import (
     DamageRecorder,
@@ -61,83 +53,12 @@ from bao_backup.flows.verify.source import (
     find_receipt,
     may_record,
 )
+from bao_backup.flows.verify.verdicts import VerifiedBackup, VerifyVerdict
 from bao_backup.ports import Store
 
 _TOOL = f"bao-backup {__version__}"
 #: A small backup is in memory up to three times: as stored, decrypted and unpacked.
 _MEMORY_PER_BYTE = 3
-
-
-class VerifyVerdict(StrEnum):
-    """The result of verifying or copying a backup."""
-
-    PROVEN = "Proven"
-    ADOPTED = "Adopted"
-    #: Verified in this target, and stored intact in another one.
-    COPIED = "Copied"
-    FAILED = "Failed"
-
-    @property
-    def label(self) -> str:
-        """The verdict as tables show it. JSON uses the enum's value."""
-        return Level.VERIFIED.capitalize() if self is VerifyVerdict.PROVEN else self.value
-
-
-class VerifiedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """The verification result for one backup."""
-
-    key: str
-    verdict: VerifyVerdict
-    size: int = 0
-    sha256: str = ""
-    reason: str = ""
-    #: The reason of a failure. For a good backup, why the result could not be written.
-    message: str = ""
-    exit_code: int = 0
-    #: Whether an encrypted backup was decrypted, and not only compared with its receipt. None: it is plain.
-    decrypted: bool | None = None
-
-
-def iter_verdicts(
-    backups: Iterable[StoredBackup], check: Callable[[StoredBackup], VerifiedBackup]
-) -> Iterator[VerifiedBackup]:
-    """Yield the verdict of `check` for each backup. A failure does not stop the others, but a signal does."""
-    for backup in backups:
-        try:
-            yield check(backup)
-        except InterruptedRunError:
-            raise
-        except BaoBackupError as error:
-            # A transfer's threads store the error, so that its frames and their chunks form a cycle.
-            traceback.clear_frames(error.__traceback__)
-            yield failed_verdict(backup.key, error)
-
-
-def failed_verdict(key: str, error: BaoBackupError) -> VerifiedBackup:
-    """Build the failed verdict for a backup from this error."""
-    return VerifiedBackup(
-        key=key,
-        verdict=VerifyVerdict.FAILED,
-        reason=error.reason,
-        message=error.message,
-        exit_code=error.exit_code,
-    )
-
-
-class _HeldReports:
-    """The reporter of a verification in the background. It keeps the messages for that backup's turn."""
-
-    def __init__(self) -> None:
-        self.messages: list[str] = []
-
-    def report(self, message: str) -> None:
-        self.messages.append(message)
-
-    def progress(self, size: int, total: int | None = None) -> None:
-        """Do nothing: only small backups are verified in the background."""
-
-    def waiting(self, peer: str) -> None:
-        """Do nothing: the user sees which backup's turn it is."""
 
 
 class VerifyFlow:
@@ -169,6 +90,7 @@ class VerifyFlow:
         self._recorder = replace(
             recorder or DamageRecorder(), signing_key=lambda: signing_key, read_only=read_only
         )
+        self._attempt = Attempt(context, self._recorder)
 
     def verify_all(self, backups: Sequence[StoredBackup]) -> Iterator[VerifiedBackup]:
         """Verify the backups, and yield a verdict for each, in order. A failure does not stop the others.
@@ -176,19 +98,11 @@ class VerifyFlow:
         Small backups that count as good are verified concurrently, after the first. Any other backup has the
         store to itself, so adoptions and marks happen in order, and are not throttled.
         """
-        ahead = prefetch(self._verify_ahead, backups[1:], self._context.cancellation, _size_ahead)
 
-        def check(backup: StoredBackup) -> VerifiedBackup:
-            self._report_reading(backup.key)
-            with suppress(StorageError, VerificationError):  # the second attempt gives the verdict
-                if backup is not backups[0] and (done := next(ahead)[1].result()):
-                    verdict, messages = done
-                    for message in messages:
-                        self._context.reporter.report(message)
-                    return verdict
-            return self._verify(backup.key, damaged=_has_damage_mark(backup))
+        def verify(backup: StoredBackup, attempt: Attempt) -> VerifiedBackup:
+            return self._verify(backup.key, attempt, damaged=_has_damage_mark(backup))
 
-        return iter_verdicts(backups, check)
+        return ManyBackups(verify, self._attempt, self._announce, _memory).verdicts(backups)
 
     def verify(self, key: str, *, damaged: bool = False) -> VerifiedBackup:
         """Verify the stored bytes of the backup `key` against its receipt, or write a receipt if it has none.
@@ -197,48 +111,17 @@ class VerifyFlow:
         are intact now. A mark for damage that this check cannot detect, such as a failed drill, stays and
         raises VerificationError. Otherwise raises like `read_chunks`.
         """
-        self._report_reading(key)
-        return self._verify(key, damaged=damaged)
+        self._context.reporter.report(self._announce(key))
+        return self._verify(key, self._attempt, damaged=damaged)
 
-    def _report_reading(self, key: str) -> None:
-        self._context.reporter.report(f"reading {self._store.location}/{key}")
+    def _announce(self, key: str) -> str:
+        return f"reading {self._store.location}/{key}"
 
-    def _verify_ahead(self, backup: StoredBackup) -> tuple[VerifiedBackup, list[str]] | None:
-        """Verify a backup in the background, and return its verdict and messages. None if it must wait.
-
-        Raises an error that needs a second attempt, with no other request in flight: a failure that the
-        concurrency may have caused, and damage or loss, for which this writes no mark and looks for no copy.
-        """
-        if _size_ahead(backup) > MAX_PREFETCHED_BYTES:
-            return None
-        held = _HeldReports()
-        context = self._context._replace(reporter=held)
-        recorder = replace(self._recorder, describe_repair=lambda _key: "", read_only=True)
-        try:
-            return self._check(self._open(backup.key, context, recorder), is_ahead=True), held.messages
-        except InterruptedRunError:
-            raise
-        except BaoBackupError as caught:
-            error = caught.detached()
-        # A good second attempt would hide that a disk or network corrupts data.
-        may_be_throttled = is_transient(error) and not isinstance(error, ReadingsDifferError)
-        if may_be_throttled or isinstance(error, VerificationError | ObjectNotFoundError):
-            raise error
-        return failed_verdict(backup.key, error), held.messages
-
-    def _verify(self, key: str, *, damaged: bool) -> VerifiedBackup:
-        return self._check(self._open(key, self._context, self._recorder), damaged=damaged)
-
-    def _open(self, key: str, context: RunContext, recorder: DamageRecorder) -> SnapshotSource:
-        head = find_object(self._store, key, recorder)
-        return SnapshotSource(self._store, head, context, find_receipt(self._store, key), recorder)
-
-    def _check(
-        self, source: SnapshotSource, *, damaged: bool = False, is_ahead: bool = False
-    ) -> VerifiedBackup:
-        """Read the backup, and record the result. With `is_ahead`, raises if that fails transiently."""
-        head, receipt = source.stored, source.receipt
-        key = head.key
+    def _verify(self, key: str, attempt: Attempt, *, damaged: bool) -> VerifiedBackup:
+        """Read the backup, and record the result. In the background, raises if that fails transiently."""
+        head = find_object(self._store, key, attempt.recorder)
+        receipt = find_receipt(self._store, key)
+        source = SnapshotSource(self._store, head, attempt.context, receipt, attempt.recorder)
         contents = check_backup(source)
         if contents is not None and not is_backup_key(key):
             note = "intact; another tool stored it, so it gets no receipt and does not count as a backup"
@@ -260,7 +143,7 @@ class VerifyFlow:
             message = "intact, but it stays marked as damaged, since nothing is recorded" if damaged else note
         else:
             message = self._record_verification(
-                head, source.receipt.sha256, decrypted=decrypted, is_ahead=is_ahead
+                head, source.receipt.sha256, decrypted=decrypted, is_ahead=attempt.is_ahead
             )
         return VerifiedBackup(
             key=key,
@@ -315,9 +198,9 @@ class VerifyFlow:
         return receipt
 
 
-def _size_ahead(backup: StoredBackup) -> int:
-    """The size for `prefetch`. A backup that may get a receipt or lose a mark is too large, and so waits."""
-    return backup.size * _MEMORY_PER_BYTE if backup.proven else MAX_PREFETCHED_BYTES + 1
+def _memory(backup: StoredBackup) -> int:
+    """The memory for `ManyBackups`. A backup that may get a receipt or lose a mark goes alone."""
+    return backup.size * _MEMORY_PER_BYTE if backup.proven else ALONE
 
 
 def _has_damage_mark(backup: StoredBackup) -> bool:

@@ -32,7 +32,7 @@ from bao_backup.executor.targets.copy_plan import CopyRequest, check_same_prefix
 from bao_backup.executor.targets.copy_route import SourceRole
 from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import COPY
-from bao_backup.flows.verify.verify import VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifyVerdict
 from bao_backup.terminal.output import (
     output_option,
     print_message,

@@ -30,7 +30,7 @@ from bao_backup.executor.tasks.table import VERIFY
 from bao_backup.executor.tasks.verify import VERIFY_FILE, VerifyFileRequest, VerifyRequest
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, describe_nearby_folders
 from bao_backup.flows.storage.real_times import with_real_times
-from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.flows.verify.verdicts import VerifiedBackup, VerifyVerdict
 from bao_backup.terminal.output import (
     complete_hint_commands,
     output_option,
