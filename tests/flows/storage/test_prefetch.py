@@ -2,13 +2,15 @@
 
 import threading
 import time
+from types import SimpleNamespace
 
 import pytest
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.errors.base import DeadlineError, InterruptedRunError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageThrottledError
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.storage import prefetch as prefetching
 from bao_backup.flows.storage.prefetch import MAX_CALLS, MAX_PREFETCHED_BYTES, MAX_PREFETCHED_ITEMS, prefetch
 
 
@@ -101,3 +103,37 @@ def test_a_cancellation_ends_the_wait_for_a_request_that_hangs():
     with pytest.raises(InterruptedRunError):
         list(prefetch(hang, range(5), cancellation))
     released.set()
+
+
+@pytest.mark.parametrize("answer", ["none", "failure", "too large"])
+def test_only_a_successful_call_keeps_a_run_from_stalling(answer):
+    cancellation, released = Cancellation(SystemClock()), threading.Event()
+    cancellation.set_stall_timeout(0.5)
+
+    def fetch(_number):
+        released.wait(None if answer == "none" else 0.05)
+        if answer == "failure":
+            raise StorageThrottledError("read it", "not now")
+
+    size = MAX_PREFETCHED_BYTES + 1 if answer == "too large" else 0
+    with pytest.raises(DeadlineError, match="no progress"):
+        cancellation.wait_for(lambda: list(prefetch(fetch, range(600), cancellation, lambda _: size)), 0)
+    released.set()
+
+
+@pytest.mark.parametrize(("seconds", "most"), [(0.01, range(9, 17)), (2, range(3, 9)), (8, range(1, 4))])
+def test_the_slower_the_line_the_fewer_bytes_are_in_flight(monkeypatch, seconds, most):
+    """The line carries a MiB in `seconds`, on a clock that moves as each call is consumed."""
+    now, started, in_flight = [0.0], set(), []
+    monkeypatch.setattr(prefetching, "time", SimpleNamespace(monotonic=lambda: now[0]))
+
+    def fetch(number):
+        started.add(number)
+        if number == 0:
+            now[0] += seconds
+
+    for number, _ in prefetch(fetch, range(60), Cancellation(SystemClock()), lambda _: 1 << 20):
+        time.sleep(0.005)
+        in_flight.append(len(started) - number)
+        now[0] += seconds
+    assert max(in_flight) in most

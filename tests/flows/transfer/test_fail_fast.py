@@ -2,12 +2,13 @@
 
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from tests.fakes.store.memory import MemoryStore
 
 from bao_backup.core.documents.target import Target
-from bao_backup.core.errors.storage import ObjectNotFoundError, StorageUnreachableError
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageThrottledError, StorageUnreachableError
 from bao_backup.flows.transfer.fail_fast import open_fail_fast_store
 
 TARGET = Target(bucket="b", request_timeout_seconds=0)
@@ -58,3 +59,16 @@ def test_an_upload_from_a_source_slower_than_the_store_timeout_still_succeeds():
         yield b"x"
 
     assert open_fail_fast_store(MemoryStore, TARGET, 2).put("a/b", slow()).size == 1
+
+
+def test_concurrent_failures_count_once_towards_the_timeout():
+    class Throttling(MemoryStore):
+        def head(self, key):
+            time.sleep(1)
+            raise StorageThrottledError(f"inspect {key}", "503 SlowDown")
+
+    store = open_fail_fast_store(Throttling, TARGET, 10)
+    with ThreadPoolExecutor(16) as pool:
+        calls = [pool.submit(store.head, "a/b") for _ in range(16)]
+    assert {type(call.exception()) for call in calls} == {StorageThrottledError}
+    assert store.create("a/b", b"x").size == 1
