@@ -6,6 +6,7 @@ from bench.backup.encrypted import encrypted
 from bench.backup.speed import backup, other_servers
 from bench.catalogue import catalogue
 from bench.copies import copies
+from bench.first_copy import first_copy
 from bench.fleet import fleet
 from bench.history import history
 from bench.lost_ca import lost_ca
@@ -30,6 +31,7 @@ CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "encrypted": encrypted,
     "targets": targets,
     "copies": copies,
+    "first-copy": first_copy,
     "memory": memory,
     "identities": identities,
     "start": start,

@@ -90,7 +90,9 @@ def _fill(stage: Stage, count: int) -> tuple[str | Path, ...]:
     objects = [
         each
         for hours_ago in range(1, count + 1)
-        for each in _backup(before if hours_ago > count // 2 else after, hours_ago, recipient, signing_key)
+        for each in signed_backup(
+            before if hours_ago > count // 2 else after, hours_ago, recipient, signing_key
+        )
     ]
     Catalogue(stage, count).store(objects)
     trusted = stage.folder / "trusted.pub"
@@ -98,7 +100,7 @@ def _fill(stage: Stage, count: int) -> tuple[str | Path, ...]:
     return "--unseal-keys", barrier.keys, "--identity", identity, "--trusted-key", trusted, "--output", "json"
 
 
-def _backup(
+def signed_backup(
     file: Path, hours_ago: int, recipient: str, signing_key: SigningKey
 ) -> Iterator[tuple[str, bytes]]:
     """Yield the key and content of an encrypted backup of `file`, of its receipt and of its signature."""

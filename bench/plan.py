@@ -71,7 +71,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     starts: int
     #: The size of the snapshots that are verified and opened.
     verify: int
-    #: The number of backups that `secrets history` searches.
+    #: The number of backups that `secrets history` searches, and that the first `copy` copies.
     searched: int
     operator: Scale
     #: The size of the fleet whose health is checked.

@@ -29,6 +29,7 @@ GROUPS = {
     "files": ("fleet", "recover", "pki", "revoked"),
     "disaster": ("disaster",),
     "history": ("history",),
+    "first copy": ("first-copy",),
     "operator": ("operator",),
     "targets": ("targets", "copies"),
     "beside a failure": ("opening",),
@@ -91,6 +92,11 @@ def test_the_history_benchmark_runs_and_counts_about_three_requests_for_each_bac
     section = measured(tmp_path, "history")["history"]
     assert targets(section) == [1.0, 3.1, 100]
     assert 3 <= section["rows"]["requests for each backup"]["value"] < 3.5
+
+
+def test_the_first_copy_benchmark_runs_and_reports_its_performance_targets(tmp_path: Path) -> None:
+    """The case itself checks that each contender has copied every object."""
+    assert targets(measured(tmp_path, "first copy")["first-copy"]) == [1.0, 1.0, 100]
 
 
 def test_benchmarks_with_a_replayed_snapshot_run_with_bounded_peak_memory(tmp_path: Path) -> None:
