@@ -157,3 +157,18 @@ def test_checking_for_cancellation_resets_the_stall_timeout_but_peeking_does_not
     with pytest.raises(DeadlineError, match="no progress") if method == "peek_error" else nullcontext():
         assert stop.wait_for(work, 0) == "done"
     ended.set()
+
+
+def test_the_wait_for_a_user_does_not_count_towards_the_stall_timeout(monkeypatch):
+    stop, now = Cancellation(Time()), [0.0]
+
+    def work():
+        with stop.stall_timeout_paused():
+            now[0] += 1000
+            threading.Event().wait(0.3)  # lets the waiting thread check for a stall
+        threading.Event().wait(0.3)
+        return "done"
+
+    monkeypatch.setattr(cancellation, "time", SimpleNamespace(monotonic=lambda: now[0]))
+    stop.set_stall_timeout(100)
+    assert stop.wait_for(work, 0) == "done"

@@ -85,6 +85,16 @@ class Cancellation:
             if deadline is not None:
                 self._deadline = deadline + self._clock.monotonic() - paused_at
 
+    @contextmanager
+    def stall_timeout_paused(self) -> Iterator[None]:
+        """Suspend the stall timeout while the run waits for its user, and not for a store."""
+        stall_timeout, self._stall_timeout = self._stall_timeout, None
+        try:
+            yield
+        finally:
+            self.record_progress()
+            self._stall_timeout = stall_timeout
+
     def error(self) -> BaoBackupError | None:
         """Return the error that must end the run, or None to continue. Each call counts as progress."""
         self.record_progress()
@@ -153,11 +163,10 @@ class Cancellation:
                     if time.monotonic() >= cancelled_at + effective_grace:
                         raise error
                 elif (
-                    self._stall_timeout
-                    and time.monotonic() - self._last_progress > self._stall_timeout + grace
-                ):
+                    limit := self._stall_timeout
+                ) and time.monotonic() - self._last_progress > limit + grace:
                     self.cancel("the run made no progress")
-                    why = f"the run made no progress for {self._stall_timeout:g} s"
+                    why = f"the run made no progress for {limit:g} s"
                     raise DeadlineError(
                         "finish the run", why, hint="check that the target is responding, then retry"
                     )

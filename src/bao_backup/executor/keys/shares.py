@@ -67,7 +67,7 @@ class ShareProvider:
                 location for location in self._locations if location != PROMPT_OR_STDIN or not should_prompt
             ]
             self._file_shares = [
-                share for location in locations for share in read_shares_or_errors(_read_location(location))
+                share for location in locations for share in read_shares_or_errors(self._read(location))
             ]
         elif should_prompt:
             with suppress(KeysUnusableError):
@@ -123,9 +123,11 @@ class ShareProvider:
                     typed.append(share)
         return typed
 
-
-def _read_location(location: str) -> bytes | dict[str, bytes]:
-    return read_key_files(None if location == PROMPT_OR_STDIN else Path(location))
+    def _read(self, location: str) -> bytes | dict[str, bytes]:
+        if location != PROMPT_OR_STDIN:
+            return read_key_files(Path(location))
+        with self._stop.stall_timeout_paused():  # the pipe may wait for key holders
+            return read_key_files(None)
 
 
 def prompt_for_share(prompt: str, stop: Cancellation) -> bytes:
