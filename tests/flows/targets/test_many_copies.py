@@ -216,3 +216,12 @@ def test_after_a_signal_no_upload_is_running_and_each_copy_has_its_verdict(copie
     copier.site.stop = Site(earlier=False).stop
     assert copier.failures(copier.copies) == {}
     copier.assert_complete()
+
+
+def test_copies_that_another_run_has_made_since_the_listing_are_not_replaced(copier):
+    store = FaultyStore(copier.copies)
+    late_run = copier.start(store)
+    assert copier.failures(copier.copies) == {}
+    assert {verdict.verdict for verdict in late_run} == {VerifyVerdict.COPIED}
+    assert [key for method, key in store.calls if method in ("put", "replace")] == []
+    assert copier.numbers("good") == list(range(len(KEYS)))

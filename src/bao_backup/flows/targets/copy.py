@@ -171,7 +171,15 @@ class CopyFlow:
         self._context = context
         self._attempt = Attempt(context, recorder or DamageRecorder())
         self._uploader = CopyUploader(
-            source, destination, context, recorder, trusted, limit, recipients, decrypt_keys
+            source,
+            destination,
+            context,
+            recorder,
+            trusted,
+            limit,
+            recipients,
+            decrypt_keys,
+            self._attestations_by_copy,
         )
         #: The snapshots that are stored, but have no receipt yet. A second attempt does not upload them
         #: again: the target may have locked them.
@@ -336,7 +344,12 @@ class CopyFlow:
         key = backup.key
         with closing(turn), writing_to_target(self._destination_name):
             if key not in self._uploads:
-                uploader = replace(self._uploader, context=attempt.context, recorder=attempt.recorder)
+                uploader = replace(
+                    self._uploader,
+                    context=attempt.context,
+                    recorder=attempt.recorder,
+                    is_ahead=attempt.is_ahead,
+                )
                 self._uploads[key] = uploader.upload(backup)
             original, receipt, write_receipt = self._uploads[key]
             self._write_companions(backup, receipt)

@@ -44,6 +44,7 @@ from bao_backup.flows.verify.damage import (
     find_content_damage,
     read_damage_mark,
 )
+from bao_backup.flows.verify.many import DeferredError
 from bao_backup.flows.verify.reader import read_chunks, read_ciphertext
 from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource
 from bao_backup.ports import Store
@@ -72,6 +73,10 @@ class CopyUploader:
     limit: Throttle | None
     recipients: tuple[str, ...]
     decrypt_keys: Container[str]
+    #: The keys of the backups that the destination had when the run began.
+    listed_keys: Container[str]
+    #: See `Attempt`.
+    is_ahead: bool = False
 
     @property
     def _writer(self) -> SnapshotWriter:
@@ -113,12 +118,17 @@ class CopyUploader:
     def _upload_encrypting(self, backup: StoredBackup, original: Receipt) -> Upload:
         """Store an encrypted copy of a plain backup.
 
-        No two encryptions are identical, so an existing object is replaced, together with its receipt.
+        No two encryptions are identical, so an existing object is replaced, together with its receipt. A
+        kill between the two leaves a damaged copy. So that is never done for many backups at once, nor to a
+        good copy that another run has just made.
         """
         key = self._writer.key_for(original.key)
         existing = head_if_exists(self.destination, key)
+        if existing and self.is_ahead:
+            raise DeferredError
         if head_if_exists(self.destination, receipt_key(key)) is not None:
-            if read_receipt(self.destination, key).before_encryption() != original:
+            stored_receipt = read_receipt(self.destination, key)
+            if stored_receipt.before_encryption() != original:
                 raise ObjectExistsError(
                     f"copy {original.key}", "the target has a different receipt for this backup"
                 )
@@ -127,6 +137,8 @@ class CopyUploader:
                 damaged = find_content_damage(copy)
                 if damaged and damaged.reason != DecryptedDiffersError.reason:
                     raise content_damage_error(copy, damaged)
+                if key not in self.listed_keys and self._verify_copy(stored_receipt, existing):
+                    return Upload(original, stored_receipt, lambda: None)
         record_relay(self.destination, backup, key, original)
         uploaded, contents = self._transfer(original)
         receipt = original.of_object(contents)
