@@ -55,7 +55,7 @@ def test_a_command_without_progress_ends_after_the_documents_deadline(start_hang
     assert (answer.code, "DeadlineExceeded" in answer.err) == (7, True), answer.err
 
 
-@pytest.mark.parametrize(("name", "day"), [("verify", 6), ("verify", 3), ("scrub", 1), ("history", 3)])
+@pytest.mark.parametrize(("name", "day"), [("verify", 6), ("verify", 3), ("scrub", 6), ("history", 3)])
 def test_ctrl_c_ends_a_command_that_has_nothing_to_clean_up_before_the_grace_period(start_hanging, name, day):
     process = start_hanging(name, day)
     process.send_signal(signal.SIGINT)
