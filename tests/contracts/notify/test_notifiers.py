@@ -4,6 +4,7 @@ import hashlib
 import hmac
 import json
 import logging
+import threading
 import traceback
 from base64 import b64encode
 from datetime import UTC, datetime
@@ -95,8 +96,13 @@ def test_a_failed_notification_raises_an_error_without_leaking_the_urls_secret(k
     opened = notifier(0.2 if fault == "hangs" else 30.0)
     if fault == "gone":
         server.stop()
+    earlier_threads = set(threading.enumerate())
     with pytest.raises(NotificationError) as raised:
         opened.send(MESSAGE)
+    # An attempt that timed out still runs. What it logs belongs to this test, and not to the next.
+    server.stop()
+    for thread in set(threading.enumerate()) - earlier_threads:
+        thread.join(30)
     assert SECRET not in "".join(
         (*traceback.format_exception(raised.value), caplog.text, *capfd.readouterr())
     )
