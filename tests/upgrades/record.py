@@ -26,6 +26,7 @@ from tests.harness.receivers import Hook
 from tests.project.tree import ROOT
 from tests.servers.program import NOWHERE
 from tests.upgrades.releases import (
+    ATTEMPTED_DOCUMENT,
     RELEASES,
     SECRET,
     SECRET_VERSIONS,
@@ -59,6 +60,14 @@ from bao_backup.flows.storage.read import read_receipt
 from bao_backup.flows.attestations.signatures import sign_receipt
 store = FolderStore(sys.argv[1])
 sign_receipt(store, read_receipt(store, sys.argv[2]), (), read_signing_key(pathlib.Path(sys.argv[3])))
+"""
+#: Only the Job of an OpenBaoRestore records an attempt.
+RECORD_ATTEMPT = """
+import datetime, sys
+from bao_backup.adapters.storage.file.store import FolderStore
+from bao_backup.flows.restore.records import RecordFolder
+now = datetime.datetime.now(datetime.UTC).replace(microsecond=0)
+RecordFolder(FolderStore(sys.argv[1]), "default/prod").record_attempt(sys.argv[2], "roll-back", now)
 """
 PRINT_FIRST_SETTINGS = """
 import json, sys, yaml
@@ -148,6 +157,8 @@ class Recording:
             self.use_several_targets(server)
         if self.has("init") and "--production" in self.run("init", "--help"):
             self.set_up_production(server)
+        if (self.tree / "src/bao_backup/flows/restore/records.py").exists():
+            self.roll_back()
 
     def serve(self):
         """Let the manager make a backup, and keep its state."""
@@ -270,6 +281,18 @@ class Recording:
             *("init", "--production", "--update-safe", "--non-interactive"),
             *("--file", document, "--safe", safe, "--token-file", self.out / "root-token.txt"),
         )
+
+    def roll_back(self):
+        """Keep a target with the records of an attempt and of a roll-back, and with the roll-back's pins."""
+        target = self.world.folder / "rolled-back"
+        target.mkdir()
+        self.world.configure(self.world.document(target={"provider": "file", "path": str(target)}))
+        older = json.loads(self.run("backup", *self.config, "--output", "json"))["key"]
+        time.sleep(1)  # the timestamps in keys have whole seconds
+        self.run("backup", *self.config)
+        self.python("-c", RECORD_ATTEMPT, target, ATTEMPTED_DOCUMENT)
+        self.run("restore", older, *self.config, "--yes", "--token-file", self.out / "root-token.txt")
+        shutil.copytree(target, self.out / "rolled-back")
 
     def package_chart(self):
         """Keep the chart as Helm packages it."""

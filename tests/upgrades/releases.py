@@ -13,6 +13,8 @@ SECRET = "kv/app/database"
 SECRET_VERSIONS = ({"password": "first"}, {"password": "zweites-Paßwort", "user": "app"})
 #: The placeholders in a recorded safe for the folder and the server that were used to record it.
 SITE_FOLDER, SITE_SERVER = "/srv/site", "http://vault-0.example:8200"
+#: The ID of the OpenBaoRestore whose attempt precedes a recorded roll-back.
+ATTEMPTED_DOCUMENT = "0000000a"
 
 
 def having(name):

@@ -9,9 +9,22 @@ import pytest
 from tests.cli.world import World
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, program
-from tests.upgrades.releases import RELEASES, SECRET, SECRET_VERSIONS, having, listed, lost, unpack
+from tests.upgrades.releases import (
+    ATTEMPTED_DOCUMENT,
+    RELEASES,
+    SECRET,
+    SECRET_VERSIONS,
+    having,
+    listed,
+    lost,
+    unpack,
+)
 
+from bao_backup.adapters.storage.file.store import FolderStore
+from bao_backup.core.retention.holds import pin_keys
 from bao_backup.core.run.result import decode_result
+from bao_backup.flows.restore.records import RecordFolder
+from bao_backup.flows.retention.holds import read_pin
 
 #: For each version of a format: the commit that first wrote it, and a pattern for such a file.
 FORMATS = {
@@ -27,6 +40,7 @@ FORMATS = {
     "history 1": ("d77a645b", "targets/primary/*/*/history/*.snap.json"),
     "unpinned 1": ("d77a645b", "targets/primary/*/*/*.unpinned-*"),
     ".snap.age": ("d77a645b", "targets/offsite/*/*/*.snap.age"),
+    "restore record 1": ("13f121ab", "rolled-back/*/*/restores/*.snap.json"),
 }
 every_target = pytest.mark.parametrize("commit", having("bucket"))
 
@@ -122,6 +136,16 @@ def test_a_pin_from_an_earlier_release_protects_its_backup_from_prune_until_unpi
     assert is_kept()
     assert command("unpin", oldest(commit)).code == 0
     assert not is_kept()
+
+
+@pytest.mark.parametrize("commit", having("rolled-back"))
+def test_an_earlier_releases_roll_back_still_supersedes_an_attempt_and_its_pins_stay_automatic(commit):
+    store = FolderStore(str(RELEASES / commit / "rolled-back"))
+    records = RecordFolder(store, "default/prod")
+    (later,) = records.restores_since(records.find_attempt(ATTEMPTED_DOCUMENT))
+    assert len(later.servers) == 1
+    pins = pin_keys([stored.key for stored in store.list("default/prod")])
+    assert [read_pin(store, key).automatic for key in pins] == [True, True]
 
 
 def test_an_earlier_releases_resealed_copy_opens_with_the_keys_that_reseal_printed(command, world):
