@@ -49,8 +49,8 @@ def evaluate_crd(crd: InstalledCrd) -> CheckLine:
     suffix = f" and {unlisted_count} more" if unlisted_count else ""
     origin = f"{crd.name} comes from the OpenBao operator or an older release"
     remedy = (
-        "if the CRD is the operator's, keep it with crds.install=false; if it is from an older bao-backup, "
-        "replace it"
+        "if the CRD is the operator's, keep it with crds.install=false; if our chart installed it, "
+        "helm upgrade replaces it; otherwise apply the output of bao-backup crds"
     )
     if any(path.endswith("backup.target.encryption") for path in crd.dropped):
         suffix += "; a target's encryption setting is also dropped, so it cannot encrypt its backups"
