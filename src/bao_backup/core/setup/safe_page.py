@@ -169,8 +169,8 @@ Follow the steps that the command prints.
 Logins from the time of the backup work again. If you have none, generate a root token from the @root_keys:
 
 ```sh
-RECOVERY_TOKEN="$(bao-backup root-token "${SERVERS[@@]}")"
-export @{prefix}_TOKEN="$RECOVERY_TOKEN"
+RECOVERY_TOKEN="$(bao-backup root-token "${SERVERS[@@]}")" &&
+  export @{prefix}_TOKEN="$RECOVERY_TOKEN"
 ```
 
 Check that every server has joined the cluster:
