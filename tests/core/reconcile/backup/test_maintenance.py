@@ -4,11 +4,13 @@ from datetime import datetime, timedelta
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 from tests.core.reconcile.backup.world import MINUTE, World, at
 
 from bao_backup.core.documents.status import MaintenanceStatus
 from bao_backup.core.reconcile.backup.observed import Run, RunState, StartTask
 from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.core.verify.scrub import NOTHING_READ
 
 #: Scrubs run at half past the hour, between the hourly backups.
 SCRUB = {"schedule": "30 * * * *", "everyDays": 2}
@@ -255,3 +257,24 @@ def test_a_scrub_and_a_copy_that_are_both_always_due_run_alternately():
         world.until(at(minute))
         end(world)  # raises unless exactly one task is running
     assert [name.partition("-")[0] for name in world.checks] == ["scrub", "copy", "scrub", "copy", "scrub"]
+
+
+def test_a_scrub_that_is_due_in_the_same_second_as_an_idle_one_gets_a_name_of_its_own():
+    """A scrub of an empty target restarts its schedule, and the first manual backup repeats it."""
+    world = scrubbing()
+    world.until(at("00:30"))
+    (name,) = world.checks
+    idle = Result(
+        outcome=Outcome.SUCCEEDED,
+        reason=NOTHING_READ,
+        message="",
+        exit_code=0,
+        started=world.now,
+        finished=world.now,
+    )
+    world.checks[name] = Run(name=name, state=RunState.FINISHED, result=idle)
+    world.settle()
+    world.status = replace(world.status, scrub=replace(status(world), repeat_due=True))
+    world.settle()
+    world.until(at("00:31"))
+    assert world.event_messages("ScrubStarted") == [name, "scrub-prod-20261122-003001"]

@@ -168,10 +168,11 @@ def _start_if_due(
         requeue_at = schedule.next_after(now)
     if slot is None and (status.repeat_due or _awaits_handover(context, kind)):
         slot = now.replace(microsecond=0)
-    if slot is not None and slot == status.last_scheduled_at:  # that run name is already used
-        return status, slot + timedelta(seconds=1)
     if slot is None or status.active is not None:
         return status, requeue_at
+    name = task_run_name(kind.task, observed.name, slot, kind.target)
+    if status.last is not None and status.last.name == name:  # the last run began in this second
+        return status, slot + timedelta(seconds=1)
     if document.spec.paused or check_restore_hold(document) or observed.stopping or observed.terminating:
         return status, requeue_at
     would_copy_plaintext = kind.task is Task.COPY and observed.unmet_encryption(kind.target or COPY)
@@ -181,7 +182,6 @@ def _start_if_due(
         _get_status(context, other).active for other in _list_kinds(context)
     ):
         return status, now + REQUEUE_AFTER
-    name = task_run_name(kind.task, observed.name, slot, kind.target)
     _start_task(context, kind, name)
     context.add_event(f"{kind.event}Started", name)
     new_status = replace(
