@@ -51,6 +51,7 @@ from bao_backup.core.restore.settings import (
 )
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_target
+from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
@@ -331,9 +332,18 @@ def _settings_with_document(source: ClusterSelection, config: Path, choice: Rest
             fallbacks=fallback_locations(others),
         ),
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
+        schedule=_arrival_schedule(original, source.target_name) if location is own_location else None,
         deadline_seconds=parse_restore_deadline(choice).total_seconds(),
     )
     return _with_stored_file(settings, primary_location, *(other.location for other in others))
+
+
+def _arrival_schedule(document: OpenBaoCluster, target_name: str | None) -> Schedule:
+    """Return the schedule on which backups arrive in the named target, or in the primary one."""
+    backup = document.spec.backup
+    if backup is None or target_name is None:
+        return document.schedule
+    return Schedule.parse(backup.arrival_schedule(target_name, datetime.now(UTC)), backup.time_zone)
 
 
 def load_server_access(source: ClusterSelection, config: Path, choice: RestoreChoice) -> ServerAccess:

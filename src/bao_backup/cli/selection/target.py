@@ -25,6 +25,7 @@ from bao_backup.core import shell
 from bao_backup.core.catalog.listing import ClusterBackups, build_cluster_catalogs
 from bao_backup.core.catalog.name_matching import find_backups
 from bao_backup.core.catalog.names import Task, is_object_name, parse_key
+from bao_backup.core.catalog.old_latest import old_latest_warnings
 from bao_backup.core.catalog.unmanaged import foreign_snapshots
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
@@ -33,6 +34,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
 from bao_backup.core.formatting import format_names
 from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.storage.objects import Stored
 from bao_backup.executor.targets.enclosing import find_enclosing_target, infer_original_target
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
@@ -211,6 +213,17 @@ def find_copies(
     Return the cluster's backups in the primary or the selected target, and the copies. Raises the same errors
     as `select_backups`.
     """
+    selected, copies = _search_targets(source, key, context)
+    # A secondary target's own schedule may explain an old copy.
+    if key == LATEST and selected.spec and not source.target_name:
+        schedule = Schedule.parse(selected.spec.schedule, selected.spec.time_zone)
+        print_warnings(old_latest_warnings(copies.current.backup.taken, schedule, context.clock.now()))
+    return selected, copies
+
+
+def _search_targets(
+    source: ClusterSelection, key: str, context: RunContext
+) -> tuple[SelectedBackups, FailoverCopies]:
     if source.target is not None or key in {OLDEST, RANDOM}:
         selected = select_backups(source, key=key)
     else:

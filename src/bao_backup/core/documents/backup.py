@@ -5,7 +5,7 @@ Names, defaults and bounds of `schedule`, `target`, `jwtAuthRole`, `tokenSecretR
 """
 
 from collections.abc import Iterable
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import reduce
 from typing import Annotated, Any, ClassVar, Self
 
@@ -305,6 +305,14 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     def trusted_targets(self) -> list[Target]:
         """The targets that decide what `latest` is: the primary one, then the fallbacks."""
         return [self.target, *(self.for_target(name).target for name in self.fallback_names)]
+
+    def arrival_schedule(self, name: str, now: datetime) -> str:
+        """Return the schedule on which backups arrive in this target. Copies may be rarer than backups."""
+        copies = (secondary.schedule for secondary in self.secondaries if secondary.name == name)
+        schedules = filter(None, (self.schedule, *copies))
+        return max(
+            schedules, key=lambda text: cron.Schedule.parse(text, self.time_zone).average_interval(now)
+        )
 
     def has_secondary_at(self, place: str) -> bool:
         """Whether a secondary target is at this saved place."""

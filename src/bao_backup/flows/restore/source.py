@@ -6,6 +6,7 @@ from bao_backup.core import shell
 from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.catalog.old_latest import old_latest_warnings
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import describe_skipped_newer
 from bao_backup.core.documents.backup_url import matches_target, other_store_error
@@ -153,6 +154,9 @@ class BackupSource:
         key = stored.key
         location = self._location(key)
         check_expected_backup(location, self._settings.choice, contents, receipt)
+        if self._settings.choice.latest and receipt and receipt.taken:
+            now = self._context.clock.now()
+            self._warnings += old_latest_warnings(receipt.taken, self._settings.schedule, now)
         folder = self._settings.source
         in_own_folder = folder is not None and is_in_folder(key, folder.prefix)
         return VerifiedSource(
