@@ -60,6 +60,7 @@ class Code(StrEnum):
     ENCRYPTION_STOPPED = "EncryptionStopped"
     SUSPENDED = "Suspended"
     KEYS_NOT_PROVEN = "KeysNotProven"
+    SAFE_OUTDATED = "SafeOutdated"
     CHECK_FAILED = "CheckFailed"
     RETENTION_FAILED = "RetentionFailed"
     SCRUB_FAILED = "ScrubFailed"
@@ -137,6 +138,7 @@ CODES = {
         "with the current unseal keys, run bao-backup prove latest --unseal-keys -; an automatic seal takes "
         "--static-key, --transit or --kms instead",
     ),
+    Code.SAFE_OUTDATED: CodeFacts(_WARNING, "update the safe, and put it in place of every older copy"),
     Code.CHECK_FAILED: CodeFacts(_WARNING, "run bao-backup check, and follow its advice"),
     Code.RETENTION_FAILED: CodeFacts(
         _WARNING,

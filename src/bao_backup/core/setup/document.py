@@ -1,10 +1,15 @@
-"""The content of the production document, and of the safe's document for restores."""
+"""The content of the production document, and of the safe's documents for restores."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any
 
-from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
+import msgspec
+
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND, OpenBaoCluster, parse_cluster
+from bao_backup.core.documents.secondary_targets import COPY, PRIMARY
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.setup import layout
 
 Fields = dict[str, Any]
@@ -45,25 +50,52 @@ def production_document(
     return new_document(base["metadata"], {"connection": connection, "backup": backup, **others})
 
 
-def restore_document(production: Fields, recipient: str) -> Fields:
-    """Return the document that the safe's page uses. Only a fallback may need a Secret that the safe lacks.
+def backup_spec(document: Fields) -> BackupSpec:
+    """Parse a set-up's document, and return its `spec.backup`. Raises ConfigurationError."""
+    return require_backup(parse_cluster(document, strict=True))
 
-    It has no retention, so it deletes nothing. Safety backups are encrypted only to the safe's `recipient`,
-    since the drill identity may have been lost with its host.
+
+def require_backup(cluster: OpenBaoCluster) -> BackupSpec:
+    """Return the cluster's `spec.backup`. Raises ConfigurationError if it has none."""
+    if cluster.spec.backup is None:
+        raise ConfigurationError(f"read the document {cluster.metadata.name}", "it has no spec.backup")
+    return cluster.spec.backup
+
+
+def restore_documents(production: Fields, recipient: str, now: datetime) -> dict[str, Fields]:
+    """Return the documents that the safe's page uses, one for each target, by their file names.
+
+    They have no retention, so they delete nothing. Safety backups are encrypted only to the safe's
+    `recipient`, since the drill identity may have been lost with its host. Only a fallback in the primary
+    target's document may need a Secret that the safe lacks.
     """
     spec = production["spec"]
-    target = _without(spec["backup"]["target"], "credentialsSecretRef")
-    backup = {
-        "schedule": spec["backup"]["schedule"],
-        "auth": _approle(layout.RESTORE_LOGIN),
-        "target": target | {"encryption": {"recipients": [recipient]}},
-    }
-    if fallbacks := list(_fallbacks(spec["backup"])):
-        backup["secondaryTargets"] = fallbacks
-    if trusted_keys := spec["backup"].get("trustedKeys"):
-        # `trustedKeys` is invalid without `signing`. A restore works without the private key that it names.
-        backup |= {"signing": spec["backup"]["signing"], "trustedKeys": trusted_keys}
-    return new_document(production["metadata"], {"connection": spec["connection"], "backup": backup})
+    parsed = backup_spec(production)
+    documents = {}
+    for name, target in _targets(spec["backup"]).items():
+        backup: Fields = {
+            "schedule": parsed.arrival_schedule(name, now),
+            "auth": _approle(layout.RESTORE_LOGIN),
+            "target": _without(target, "credentialsSecretRef") | {"encryption": {"recipients": [recipient]}},
+        }
+        if name == PRIMARY and parsed.fallback_names:
+            backup["secondaryTargets"] = list(_fallbacks(spec["backup"]))
+        if trusted_keys := spec["backup"].get("trustedKeys"):
+            # `trustedKeys` is invalid without `signing`. A restore needs no private key.
+            backup |= {"signing": spec["backup"]["signing"], "trustedKeys": trusted_keys}
+        content = new_document(production["metadata"], {"connection": spec["connection"], "backup": backup})
+        documents[layout.restore_document_name(name)] = content
+    return documents
+
+
+def _targets(backup: Fields) -> dict[str, Fields]:
+    """Return each target by its name, with the path prefix that all of them share."""
+    targets = {PRIMARY: backup["target"]}
+    targets |= {secondary["name"]: secondary["target"] for secondary in backup.get("secondaryTargets") or ()}
+    if copy := backup.get("copy"):
+        targets[COPY] = copy["target"]
+    prefix = backup["target"].get("pathPrefix")
+    return {name: target | {"pathPrefix": prefix} for name, target in targets.items()} if prefix else targets
 
 
 def _fallbacks(backup: Fields) -> Iterator[Fields]:
@@ -86,18 +118,22 @@ def retention_of(backup: Fields) -> Fields:
 
 
 def sparing_earlier_backups(backup: Mapping[str, Any], now: datetime) -> Fields:
-    """Return the fields of a new `spec.backup` with a retention that keeps every backup from before `now`."""
-    if not backup.get("retention"):
-        return dict(backup)
-    keep_before = f"{now.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}"
-    return {**backup, "retention": backup["retention"] | {"keepBefore": keep_before}}
+    """Return the fields of `spec.backup` with retentions that keep every backup from before `now`."""
+    spared = dict(backup)
+    for name in ("retention", "retentionPolicy"):
+        if retention := backup.get(name):
+            earlier_limit = msgspec.convert(retention.get("keepBefore") or now, datetime)
+            keep_before = max(now, earlier_limit).astimezone(UTC)
+            spared[name] = retention | {"keepBefore": f"{keep_before:%Y-%m-%dT%H:%M:%SZ}"}
+    if secondaries := backup.get("secondaryTargets"):
+        spared["secondaryTargets"] = [sparing_earlier_backups(secondary, now) for secondary in secondaries]
+    return spared
 
 
-def with_storage_account(document: Fields, account: str) -> Fields:
-    """Return the document with this storage account in its Azure target."""
-    backup = document["spec"]["backup"]
-    target = backup["target"] | {"azure": {"storageAccount": account}}
-    return document | {"spec": document["spec"] | {"backup": backup | {"target": target}}}
+def with_backup(document: Fields, backup: Fields) -> Fields:
+    """Return the document with these fields of `spec.backup`, besides its others."""
+    spec = document["spec"]
+    return document | {"spec": spec | {"backup": spec["backup"] | backup}}
 
 
 def cron_jobs(backup: Fields) -> dict[str, str]:

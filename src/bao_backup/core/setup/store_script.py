@@ -1,4 +1,4 @@
-"""The script with which a store's administrator grants both users their permissions."""
+"""The script with which a store's administrator grants the store's users their permissions."""
 
 import re
 import shlex
@@ -9,8 +9,9 @@ import msgspec
 from msgspec.structs import replace
 
 from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.policies.bundle import ACCESS_TABLE, PLACEHOLDERS, PolicyBundle, PolicyStep, to_script
-from bao_backup.core.policies.from_document import policy_request_for_document
+from bao_backup.core.policies.from_document import policy_request_for_target
 from bao_backup.core.policies.gcs import GKE_ACCOUNT_ANNOTATION
 from bao_backup.core.policies.registry import store_bundle
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose
@@ -44,9 +45,14 @@ class StoreScript(NamedTuple):
     placeholders: tuple[str, ...]
 
 
-def store_script(document: OpenBaoCluster, users: Mapping[Purpose, Mapping[str, str]]) -> StoreScript:
-    """Build the script for these users' credentials. It names the users, but holds no secret."""
-    bundles = [_user_bundle(document, purpose, credentials) for purpose, credentials in users.items()]
+def store_script(
+    document: OpenBaoCluster, users: Mapping[Purpose, Mapping[str, str]], target: str = PRIMARY
+) -> StoreScript:
+    """Build the named target's script for these users' credentials. It names them, but holds no secret."""
+    bundles = [
+        _user_bundle(policy_request_for_target(document, target, purpose, Accounts("", "")), credentials)
+        for purpose, credentials in users.items()
+    ]
     variables = {}
     for placeholder, name in _VARIABLES.items():
         if placeholder in bundles[0].placeholders:
@@ -61,8 +67,7 @@ def store_script(document: OpenBaoCluster, users: Mapping[Purpose, Mapping[str, 
     return StoreScript(f"{_HEAD}{checks}{_IN_TEMPORARY_FOLDER}\n{body}\n", variables, placeholders)
 
 
-def _user_bundle(document: OpenBaoCluster, purpose: Purpose, credentials: Mapping[str, str]) -> PolicyBundle:
-    request = policy_request_for_document(document, purpose, Accounts("", ""))
+def _user_bundle(request: PolicyRequest, credentials: Mapping[str, str]) -> PolicyBundle:
     if request.target.provider is Provider.S3:
         return _s3_bundle(request, credentials.get("accessKeyId"))
     google_key = msgspec.json.decode(credentials.get("credentials.json", "{}"))

@@ -5,8 +5,6 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from bao_backup.adapters.documents import read_documents
-from bao_backup.core.documents.cluster import CLUSTER_KIND, parse_cluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
@@ -14,6 +12,7 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.addresses import missing_from
 from bao_backup.executor.setup.cluster import find_leader_address
+from bao_backup.executor.setup.documents import read_clusters
 from bao_backup.executor.setup.host import find_other_service
 from bao_backup.host.paths import exists
 
@@ -25,6 +24,7 @@ class FinishedSetup(NamedTuple):
     clusters: Sequence[str]
     addresses: Sequence[str]
     targets: Sequence[Target]
+    secondary_targets: Sequence[Target]
 
 
 def is_finished(document: Path) -> bool:
@@ -34,16 +34,14 @@ def is_finished(document: Path) -> bool:
 
 def read_finished(document: Path) -> FinishedSetup:
     """Read the host's document, which may have been edited since. Raises ConfigurationError."""
-    contents = [entry.content for entry in read_documents(document)]
-    clusters = [
-        parse_cluster(content, strict=False) for content in contents if content.get("kind") == CLUSTER_KIND
-    ]
-    connections = filter(None, (cluster.spec.connection for cluster in clusters))
-    backups = filter(None, (cluster.spec.backup for cluster in clusters))
+    clusters = read_clusters(document)
+    connections = filter(None, (cluster.spec.connection for cluster in clusters.values()))
+    backups = list(filter(None, (cluster.spec.backup for cluster in clusters.values())))
     return FinishedSetup(
-        [f"{cluster.metadata.namespace}/{cluster.metadata.name}" for cluster in clusters],
+        list(clusters),
         [address for connection in connections for address in connection.addresses],
         [backup.target for backup in backups],
+        [backup.for_target(other.name).target for backup in backups for other in backup.secondaries],
     )
 
 

@@ -11,16 +11,18 @@ from bao_backup.adapters.notify.receivers import Receivers
 from bao_backup.adapters.system import read_secret_folder
 from bao_backup.core.documents.cluster import CLUSTER_KIND, parse_cluster
 from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.notify.receivers import parse_receivers, with_unique_names
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.setup import layout
-from bao_backup.core.setup.document import Fields
+from bao_backup.core.setup.document import Fields, require_backup
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.executor.setup.certificates import read_ca
 from bao_backup.executor.setup.document_text import format_document
 from bao_backup.executor.setup.safe_content import RECEIVERS
+from bao_backup.host.paths import exists
 
 
 @dataclass(frozen=True)
@@ -38,7 +40,8 @@ class HostFiles:
     #: As the document has it, except for the CA.
     own_connection: ConnectionSpec
     target: Target
-    credentials: Mapping[str, str] = field(repr=False)
+    #: By the target's name. A secondary target whose Secret is missing has no entry.
+    credentials: Mapping[str, Mapping[str, str]] = field(repr=False)
     receivers: Mapping[str, str] = field(repr=False)
 
 
@@ -54,10 +57,15 @@ def read_host_files(file: Path) -> HostFiles:
     document = parse_cluster(cluster.content, strict=True)
     settings = settings_from_document(document, str(file.parent / layout.SECRETS))
     connection = settings.bao.connection
-    folder = settings.credentials.folder
-    credentials = find_credentials(read_secret_folder(folder)) if folder else {}
-    if "caCert" in credentials:
-        credentials["caCert"] = read_ca(Path(folder, "caCert"))
+    backup = require_backup(document)
+    credentials: dict[str, Mapping[str, str]] = {}
+    for name in backup.target_names:
+        secret = backup.for_target(name).target.credentials_secret
+        folder = file.parent / layout.SECRETS / secret
+        if not secret:
+            credentials[name] = {}
+        elif name == PRIMARY or exists(folder):
+            credentials[name] = _read_credentials(folder)
     lines = Receivers(path=file.parent / RECEIVERS, optional=True).read_lines()
     receivers = with_unique_names(parse_receivers(lines))
     return HostFiles(
@@ -71,3 +79,10 @@ def read_host_files(file: Path) -> HostFiles:
         credentials=credentials,
         receivers={receiver.name: receiver.url for receiver in receivers},
     )
+
+
+def _read_credentials(folder: Path) -> dict[str, str]:
+    credentials = find_credentials(read_secret_folder(str(folder)))
+    if layout.CA_KEY in credentials:
+        credentials[layout.CA_KEY] = read_ca(folder / layout.CA_KEY)
+    return credentials

@@ -67,10 +67,16 @@ def read_role_prefix(safe: Path) -> str:
     return DEFAULT_ROLE_PREFIX
 
 
+def overlap(first: str | Path, second: str | Path) -> bool:
+    """Whether two folders are the same, or one is inside the other."""
+    first, second = Path(os.path.realpath(first)), Path(os.path.realpath(second))
+    return first.is_relative_to(second) or second.is_relative_to(first)
+
+
 def check_apart(safe: Path, folder: Path, role: str) -> None:
     """Raise ConfigurationError if the safe is inside the folder, or contains it. `role` names the folder."""
     safe, folder = Path(os.path.realpath(safe)), Path(os.path.realpath(folder))
-    if safe.is_relative_to(folder) or folder.is_relative_to(safe):
+    if overlap(safe, folder):
         why = f"the safe must be apart from {role}, {folder}: it would be lost or stolen with it"
         raise ConfigurationError(f"use {safe} as the safe", why, hint="give --safe a folder of its own")
 
@@ -104,4 +110,15 @@ def check_cluster_of_backups(existing: ExistingBackups | None, cluster_id: str, 
     if is_used and stored_id is None:
         why = "neither the safe nor a readable backup says which cluster the safe belongs to"
         hint = f"if it is this one, write {cluster_id} into the safe's file {SAFE_CLUSTER_ID}"
+        raise ConfigurationError(SETUP_ACTION, why, hint=hint)
+
+
+def check_offsite_backups(existing: ExistingBackups | None, cluster_id: str) -> None:
+    """Raise ConfigurationError if the folder has another cluster's backups, which `latest` could take."""
+    if others := (existing or ExistingBackups()).cluster_ids - {cluster_id}:
+        why = (
+            f"the offsite target has backups of the cluster {', '.join(sorted(others))} under this name,"
+            f" but the server is {cluster_id}"
+        )
+        hint = "give this cluster a name of its own with --cluster, or choose another offsite target"
         raise ConfigurationError(SETUP_ACTION, why, hint=hint)

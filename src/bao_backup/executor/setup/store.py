@@ -6,9 +6,14 @@ from typing import NamedTuple
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageDeniedError
-from bao_backup.flows.storage.read import read_receipt
+from bao_backup.flows.catalog.unmanaged import read_cluster_id
+from bao_backup.flows.storage.read import find_concurrently, read_receipt
+
+#: A neighbour that still backs up is among this many of the newest backups.
+_MAX_RECEIPTS = 50
 
 
 class ExistingBackups(NamedTuple):
@@ -20,6 +25,8 @@ class ExistingBackups(NamedTuple):
     cluster_id: str | None = None
     #: Whether there are no others either, such as those without a receipt.
     is_empty: bool = True
+    #: The clusters of the recent ones.
+    cluster_ids: frozenset[str] = frozenset()
 
 
 def may_have_backups(existing: ExistingBackups | None) -> bool:
@@ -39,6 +46,10 @@ def find_backups(target: Target, prefix: str, credentials: Mapping[str, str]) ->
         if not good:
             return ExistingBackups(is_empty=not backups)
         cluster_id = read_receipt(store, good[0].key).cluster.id or None
-        return ExistingBackups(len(good), good[0].taken, cluster_id, is_empty=False)
+        recent = {backup.key: backup for backup in good if backup.kind not in EXPLICIT_ONLY_KINDS}
+        ids = find_concurrently(
+            lambda key: read_cluster_id(store, [recent[key]]) or None, list(recent)[:_MAX_RECEIPTS]
+        )
+        return ExistingBackups(len(good), good[0].taken, cluster_id, False, frozenset(ids.values()))
     except StorageDeniedError:
         return None

@@ -4,6 +4,7 @@ Each file is copied into a dated folder before it is replaced or removed, and is
 kill leaves a whole safe, and the same command continues.
 """
 
+import dataclasses
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -19,15 +20,19 @@ from bao_backup.adapters.keys.identities import read_identities
 from bao_backup.adapters.new_file import NewFiles, read_existing, remove_file
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.cluster import parse_cluster
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.addresses import missing_from
 from bao_backup.core.setup.differences import describe_differences, further_secrets
-from bao_backup.core.setup.document import Fields, restore_document
+from bao_backup.core.setup.document import Fields, backup_spec
 from bao_backup.core.setup.layout import UPDATE_ACTION
 from bao_backup.core.setup.logins import AppRole, define_role
-from bao_backup.core.setup.safe_page import Site, filled_in_seal, role_prefix_of
+from bao_backup.core.setup.safe_page import role_prefix_of
+from bao_backup.core.setup.safe_seals import filled_in_seal
+from bao_backup.executor.setup.certificates import read_ca
 from bao_backup.executor.setup.cluster import (
     Cluster,
     LoginState,
@@ -39,7 +44,7 @@ from bao_backup.executor.setup.cluster import (
 from bao_backup.executor.setup.host_files import HostFiles
 from bao_backup.executor.setup.identities import read_recipient
 from bao_backup.executor.setup.safe import check_cluster_of_backups, check_cluster_of_safe
-from bao_backup.executor.setup.safe_content import RECEIVERS, connection_fields, safe_content
+from bao_backup.executor.setup.safe_content import RECEIVERS, SafeSource, read_last_update, safe_content
 from bao_backup.executor.setup.store import find_backups
 from bao_backup.flows.transfer.age import can_decrypt
 from bao_backup.host.paths import exists, list_visible_files
@@ -100,56 +105,92 @@ def read_own_recipient(safe: Path, host: HostFiles) -> str:
     return recipient
 
 
-def plan_update(safe: Path, host: HostFiles, cluster: Cluster, role_prefix: str | None) -> Update:
+def plan_update(
+    safe: Path, host: HostFiles, cluster: Cluster, role_prefix: str | None, now: datetime
+) -> Update:
     """Build the plan, and change nothing. Raises ConfigurationError for whatever is in its way."""
-    recipient = read_own_recipient(safe, host)
+    source = _build_source(safe, host, cluster, role_prefix)
     cluster_id = cluster.leader.cluster_id
-    files = {}
+    identified = {}
     if not check_cluster_of_safe(safe, cluster_id):
         prefix = cluster_prefix(host.target.path_prefix, *host.name.split("/"))
         check_cluster_of_backups(
-            find_backups(host.target, prefix, host.credentials), cluster_id, is_used=True
+            find_backups(host.target, prefix, host.credentials[PRIMARY]), cluster_id, is_used=True
         )
-        files[layout.SAFE_CLUSTER_ID] = f"{cluster_id}\n"
-    page = _read_page(safe)
-    role_prefix = role_prefix or role_prefix_of(page)
-    connection = replace(
-        host.own_connection, addresses=cluster.connection.addresses, ca_file=host.connection.ca_file
-    )
-    spec = host.content["spec"] | {"connection": connection_fields(connection)}
-    for_restores = restore_document(host.content | {"spec": spec}, recipient)
-    site = Site(
-        cluster=host.name,
-        connection=connection,
-        product=cluster.leader.product,
-        seal_type=cluster.seal_type,
-        target=host.target,
-        credential_names=tuple(host.credentials),
-        document=str(host.file),
-        role_prefix=role_prefix,
-        seal=filled_in_seal(page),
-        has_trusted_keys="trustedKeys" in for_restores["spec"]["backup"],
-        has_fallbacks="secondaryTargets" in for_restores["spec"]["backup"],
-    )
-    files |= safe_content(site, host.receivers, host.credentials.get("caCert"), for_restores, host.text)
-    role = define_role(parse_cluster(for_restores, strict=True), Purpose.RESTORE, role_prefix)
+        identified[layout.SAFE_CLUSTER_ID] = f"{cluster_id}\n"
+    files = identified | safe_content(source, read_last_update(safe, now), now)
+    documents = source.restore_documents(now) | {layout.SAFE_DOCUMENT: host.content}
+    for_restores = parse_cluster(documents[layout.SAFE_RESTORE_DOCUMENT], strict=True)
+    role = define_role(for_restores, Purpose.RESTORE, source.role_prefix)
     server_changes, new_login = _plan_login(safe, cluster, role)
-    derived = [layout.SERVER_CA_FILE, layout.STORE_CA_FILE, *_files_in(safe, RECEIVERS)]
-    if new_login:
-        derived += _files_in(safe, _LOGIN)
-    documents = {layout.SAFE_RESTORE_DOCUMENT: for_restores, layout.SAFE_DOCUMENT: host.content}
+    derived = _derived_files(safe) + (_files_in(safe, _LOGIN) if new_login else [])
     former = {name: _read_former(safe / name) for name in documents}
-    return Update(
+    update = Update(
         safe=safe,
         cluster=cluster,
-        written={name: text for name, text in files.items() if read_existing(safe / name) != text.encode()},
+        written=_differing(safe, files),
         removed=[name for name in derived if name not in files and exists(safe / name)],
-        differences={name: list(describe_differences(former[name], new)) for name, new in documents.items()},
+        differences={
+            name: list(describe_differences(former[name], new))
+            for name, new in documents.items()
+            if former[name]
+        },
         server_changes=server_changes,
         new_login=new_login,
         other_addresses=_unknown_servers(host, list(former.values())),
         lacking=list(_lacking(safe, host)),
     )
+    if update.is_empty:  # a new date alone would outdate every other copy of the safe
+        return update
+    dated = identified | safe_content(source, f"{now:%Y-%m-%d}", now)
+    return dataclasses.replace(update, written=_differing(safe, dated))
+
+
+def _build_source(safe: Path, host: HostFiles, cluster: Cluster, role_prefix: str | None) -> SafeSource:
+    recipient = read_own_recipient(safe, host)
+    page = _read_page(safe)
+    backup = backup_spec(host.content)
+    credentials = {
+        name: _usual_credentials(safe, name, backup.for_target(name).target)
+        for name in backup.target_names
+        if name not in host.credentials
+    }
+    return SafeSource(
+        name=host.name,
+        cluster=cluster,
+        connection=replace(
+            host.own_connection, addresses=cluster.connection.addresses, ca_file=host.connection.ca_file
+        ),
+        file=host.file,
+        document=host.content,
+        text=host.text,
+        credentials={**host.credentials, **credentials},
+        receivers=host.receivers,
+        recipient=recipient,
+        role_prefix=role_prefix or role_prefix_of(page),
+        seal=filled_in_seal(page),
+    )
+
+
+def _usual_credentials(safe: Path, name: str, target: Target) -> dict[str, str]:
+    """Stand in for a Secret that the host lacks: the names of the usual keys, and the safe's own CA."""
+    credentials = dict.fromkeys(target.provider.facts.prompted_credentials, "")
+    if exists(ca_file := safe / layout.store_ca_file(name)):
+        credentials[layout.CA_KEY] = read_ca(ca_file)
+    return credentials
+
+
+def _differing(safe: Path, files: Mapping[str, str]) -> dict[str, str]:
+    return {name: text for name, text in files.items() if read_existing(safe / name) != text.encode()}
+
+
+def _derived_files(safe: Path) -> list[str]:
+    """Return the safe's files that follow the host's, and that an update removes with them."""
+    derived = [layout.SERVER_CA_FILE, layout.STORE_CA_FILE, *_files_in(safe, RECEIVERS)]
+    with suppress(ConfigurationError):  # the update replaces an invalid document
+        for name in backup_spec(_read_former(safe / layout.SAFE_DOCUMENT)).target_names[1:]:
+            derived += layout.restore_document_name(name), layout.store_ca_file(name)
+    return derived
 
 
 def apply_update(update: Update, now: datetime) -> Path | None:
@@ -217,7 +258,8 @@ def _unknown_servers(host: HostFiles, former: Sequence[Fields]) -> tuple[str, ..
 
 def _lacking(safe: Path, host: HostFiles) -> Iterator[str]:
     for name in further_secrets(host.content):
-        if not exists(safe / layout.SECRETS / name):
+        # A new host asks for the offsite keys, as for the primary store's.
+        if name != layout.STORE_OFFSITE and not exists(safe / layout.SECRETS / name):
             yield f"the Secret {name}"
     for file in filter(None, (host.own_connection.client_cert_file, host.own_connection.client_key_file)):
         if not exists(safe / layout.SECRETS / os.path.basename(file)):

@@ -17,11 +17,10 @@ def find_ca_variables() -> dict[str, str]:
     return {name: os.path.abspath(path) for name, path in paths.items() if os.path.exists(path)}
 
 
-def find_proxy_variables(target: Target, receivers: Iterable[str]) -> tuple[str, ...]:
-    """Return the names of the shell's proxy variables, if the server, the store or a receiver uses one."""
+def find_proxy_variables(targets: Iterable[Target], receivers: Iterable[str]) -> tuple[str, ...]:
+    """Return the names of the shell's proxy variables, if the server, a store or a receiver uses one."""
     urls = [_http_url(url) for url in receivers if not url.startswith("mailto")]
-    if target.provider.facts.remote and not target.proxy:
-        urls.append(_http_url(target.endpoint))
+    urls += (_http_url(target.endpoint) for target in targets if not (target.path or target.proxy))
     if not any((find_server_proxy(), *map(proxy_for, urls))):
         return ()
     return tuple(name for name in PROXY_VARIABLES if name in os.environ)

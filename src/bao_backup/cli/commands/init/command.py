@@ -162,7 +162,7 @@ def init_command(  # noqa: PLR0913 - one for each option
     """Set up backups by answering a few questions. For a real cluster, add --production.
 
     --production needs an administrator's login, and never saves it. It finds all nodes, shows a plan, and
-    creates the AppRoles, the identities, the document, a script for the store's permissions, a systemd unit,
+    creates the AppRoles, the identities, the document, a script for each store's permissions, a systemd unit,
     a crontab, and a safe. After a failure, the same command continues. Beside a finished set-up, it changes
     nothing, and prints nothing on standard output.
 
@@ -170,9 +170,9 @@ def init_command(  # noqa: PLR0913 - one for each option
     for the server, login, target, schedule, retention and notifications, and tests each answer right away.
     Secrets are not echoed.
 
-    --update-safe derives the safe's page, documents, CAs and receivers from the host's current files, and
+    --update-safe derives the safe's pages, documents, CAs and receivers from the host's current files, and
     renews its login if that no longer works. It keeps the files that it replaces, and never changes an
-    identity or the host.
+    identity. On the host, it only records what the safe has, so that the host notices an outdated safe.
     """
     prompter = Prompter(interactive=not non_interactive and is_terminal())
     if production and production.update_safe:
@@ -181,7 +181,7 @@ def init_command(  # noqa: PLR0913 - one for each option
         return
     if exists(file):
         if production and is_finished(file):
-            report_finished(file, server, production.cluster, target)
+            report_finished(file, server, production, target)
             return
         hint = _REPLACE_HINT if production else "edit that file, or choose another --file"
         raise ConfigurationError(INIT_ACTION, f"{file} already exists", hint=hint)

@@ -11,9 +11,15 @@ from msgspec.structs import replace
 from bao_backup.adapters.notify.receivers import Receivers
 from bao_backup.adapters.openbao.login import read_token
 from bao_backup.cli.commands.init.production_messages import print_plan, service_warnings
+from bao_backup.cli.commands.init.production_offsite import ask_offsite, ask_saved_offsite
 from bao_backup.cli.commands.init.production_options import DEFAULT_NAME, ProductionOptions
 from bao_backup.cli.commands.init.production_steps import print_next_steps
-from bao_backup.cli.commands.init.production_store import StorePrompt
+from bao_backup.cli.commands.init.production_store import (
+    StorePrompt,
+    is_same_target,
+    parse_typed_target,
+    with_account_of_shell,
+)
 from bao_backup.cli.commands.init.prompts import (
     Prompter,
     check_receivers,
@@ -22,26 +28,22 @@ from bao_backup.cli.commands.init.prompts import (
 )
 from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.server_options import ServerOptions, select_connection, select_login
-from bao_backup.cli.selection.target_url import target_url_from_input
-from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.connection import ConnectionSpec
-from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.schema.checks import check_object_name
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
-from bao_backup.core.documents.target_url import format_target_url, parse_target_url
+from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.notify.receivers import PING_RECEIVER, RECEIVERS_SECRET, parse_receivers
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup import layout
-from bao_backup.core.setup.document import Fields, new_document, sparing_earlier_backups, with_storage_account
+from bao_backup.core.setup.document import Fields, new_document, sparing_earlier_backups, with_backup
 from bao_backup.core.setup.layout import SETUP_ACTION
-from bao_backup.core.storage.providers import Provider
-from bao_backup.core.storage.settings import find_credentials
 from bao_backup.executor.setup.cluster import Cluster, find_cluster, find_serving_node
 from bao_backup.executor.setup.host import installation_warnings
-from bao_backup.executor.setup.run import Answers, Layout, Plan, apply, plan_setup
+from bao_backup.executor.setup.run import Answers, Layout, Offsite, Plan, apply, plan_setup
 from bao_backup.executor.setup.safe import SavedSetup, check_apart, check_cluster_of_safe, read_safe
 from bao_backup.executor.setup.store import may_have_backups
 from bao_backup.host.paths import exists
@@ -72,23 +74,25 @@ def set_up_production(
     saved = read_safe(paths.safe)
     cluster = _ask_cluster(prompter, server, paths.safe, saved)
     check_cluster_of_safe(paths.safe, cluster.leader.cluster_id)  # before anybody types keys
-    store_ca = (
-        options.store_ca or _in_safe(paths.safe, layout.STORE_CA_FILE) or os.environ.get("AWS_CA_BUNDLE")
-    )
-    store = StorePrompt(prompter, options, store_ca)
+    key_files = {Purpose.BACKUP: options.credentials, Purpose.PRUNE: options.prune_credentials}
+    store = StorePrompt(prompter, key_files, options.store_ca, paths.safe, PRIMARY)
     if saved:
         _check_options_against(saved, options.cluster, target_option)
         name, base, target = saved.cluster, saved.content, saved.backup.target
-        _ask_store(store, paths.safe, name, target, may_create=False)
+        store.ask(target, name, may_create=False)
+        offsite = ask_saved_offsite(prompter, options, paths.safe, saved.backup)
     else:
         name = _ask_name(prompter, options.cluster)
-        target = _ask_target(prompter, store, target_option, paths.safe, name)
-        if may_have_backups(store.existing):
-            backup = sparing_earlier_backups(backup, datetime.now(UTC))
-        base = _base_document(name, target, backup)
+        target = _ask_target(prompter, store, target_option, name)
+        offsite = ask_offsite(prompter, options, paths.safe, name, target, cluster.leader.cluster_id)
+        base = _base_document(name, target, offsite, backup)
+    # A secondary target may refill an empty primary one.
+    if may_have_backups(store.existing) or (saved and saved.backup.secondaries):
+        base = with_backup(base, sparing_earlier_backups(base["spec"]["backup"], datetime.now(UTC)))
     if account := storage_account_of_shell(target, store.users[Purpose.BACKUP]):
-        base = with_storage_account(base, account)
-        target = replace(target, azure=AzureOptions(storage_account=account))
+        azure = {"azure": {"storageAccount": account}}
+        base = with_backup(base, {"target": base["spec"]["backup"]["target"] | azure})
+        target = with_account_of_shell(target, store.users[Purpose.BACKUP])
     answers = Answers(
         layout=paths,
         saved=saved,
@@ -99,9 +103,10 @@ def set_up_production(
         existing=store.existing,
         role_prefix=options.role_prefix,
         users=store.users,
+        offsite=offsite,
         receivers=_ask_receivers(prompter, options.notify_file, paths.safe),
     )
-    plan = plan_setup(answers)
+    plan = plan_setup(answers, datetime.now(UTC))
     print_plan(plan)
     _confirm(prompter, plan, options)
     apply(plan)
@@ -183,47 +188,24 @@ def _ask_name(prompter: Prompter, option: str | None) -> str:
     )
 
 
-def _parse_target(answer: str) -> Target:
-    """Parse a typed target, and add what the shell's variables say of it: a service lacks those."""
-    target = parse_target_url(target_url_from_input(answer, os.environ))
-    if target.provider is not Provider.S3:
-        return target
-    endpoint = target.endpoint or os.environ.get(
-        "AWS_ENDPOINT_URL_S3", os.environ.get("AWS_ENDPOINT_URL", "")
-    )
-    region = target.region or find_credentials(os.environ).get("region", "")
-    return replace(target, endpoint=endpoint, region=region)
-
-
-def is_same_target(answer: str, own: Target) -> bool:
-    """Whether a typed target is that of a document, which also has what an earlier shell said of it."""
-    typed = _parse_target(answer)
-    completed = replace(typed, region=own.region, azure=typed.azure or own.azure)
-    return format_target_url(completed) == format_target_url(own)
-
-
-def _ask_target(prompter: Prompter, store: StorePrompt, option: str | None, safe: Path, name: str) -> Target:
+def _ask_target(prompter: Prompter, store: StorePrompt, option: str | None, name: str) -> Target:
     def validate(answer: str) -> str:
-        target = _parse_target(answer)
-        _ask_store(store, safe, name, target, may_create=True)
+        target = parse_typed_target(answer)
+        store.ask(target, name, may_create=True)
         return f"the target is {format_target_url(target)}"
 
-    return _parse_target(prompter.read_until_valid(_TARGET_QUESTION, option, "--target", validate))
+    return parse_typed_target(prompter.read_until_valid(_TARGET_QUESTION, option, "--target", validate))
 
 
-def _ask_store(store: StorePrompt, safe: Path, name: str, target: Target, *, may_create: bool) -> None:
-    """`may_create` is false for a safe's folder target: if that is missing, its disk is not mounted."""
-    if target.path:
-        check_apart(safe, Path(target.path), "the target")
-        if may_create and not exists(target.path, follow_symlinks=False):
-            store.reset()
-            return
-    store.ask(target, cluster_prefix(target.path_prefix, *name.split("/")))
-
-
-def _base_document(name: str, target: Target, backup: Mapping[str, Any]) -> Fields:
+def _base_document(name: str, target: Target, offsite: Offsite | None, backup: Mapping[str, Any]) -> Fields:
     namespace, short_name = name.split("/")
     fields = {**backup, "target": target_fields(format_target_url(target), "")}
+    if offsite:
+        # Without a prefix of its own, it follows the primary target's.
+        location = target_fields(format_target_url(replace(offsite.target, path_prefix="")), "")
+        if secret := offsite.target.credentials_secret:
+            location["credentialsSecretRef"] = {"name": secret}
+        fields["secondaryTargets"] = [{"name": offsite.name, "target": location}]
     return new_document({"name": short_name, "namespace": namespace}, {"backup": fields})
 
 
@@ -260,7 +242,7 @@ def _ask_receivers(prompter: Prompter, file: Path | None, safe: Path) -> dict[st
 def _confirm(prompter: Prompter, plan: Plan, options: ProductionOptions) -> None:
     is_unasked = not (prompter.interactive or options.accept_existing_backups)
     if plan.answers.takes_over_backups and is_unasked:
-        why = "the safe is new, but the target already has backups under this name, so nothing was changed"
+        why = "the safe is new, but a target already has backups under this name, so nothing was changed"
         hint = (
             "after the loss of a host, give its --safe; a copy needs its own --target;"
             " to keep them, and store new backups beside them, add --accept-existing-backups"

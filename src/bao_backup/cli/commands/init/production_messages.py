@@ -1,16 +1,16 @@
 """What `init --production` prints before it changes anything: its plan and its warnings."""
 
-import os
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
 
+from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.formatting import format_age, format_count, shorten_recipient
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.addresses import missing_from
-from bao_backup.core.setup.document import cron_jobs, retention_of
+from bao_backup.core.setup.document import backup_spec, cron_jobs, retention_of
 from bao_backup.executor.setup.finished import is_taken_on_host
 from bao_backup.executor.setup.host import is_closed_to_service, is_hidden
 from bao_backup.executor.setup.run import Answers, Plan
@@ -49,6 +49,7 @@ def _settings(plan: Plan) -> dict[str, str]:
         "target": format_target_url(answers.target),
         "backups": _describe_existing(answers),
         "access": _describe_access(answers),
+        "offsite": _describe_offsite(backup_spec(plan.document)),
         "schedules": f"{jobs} ({backup.get('timeZone', 'UTC')})",
         "retention": ", ".join(f"{rule} {value}" for rule, value in retention.items()) or "keep all backups",
         "receivers": ", ".join(answers.receivers) or "none",
@@ -72,28 +73,30 @@ def _describe_access(answers: Answers) -> str:
     return f"{who} makes backups, and deletes old ones"
 
 
+def _describe_offsite(backup: BackupSpec) -> str:
+    descriptions = []
+    for secondary in backup.secondaries:
+        keeps = "has its own retention" if secondary.retention else "keeps everything"
+        descriptions.append(f"{format_target_url(backup.for_target(secondary.name).target)}, which {keeps}")
+    return "; ".join(descriptions) or "none, so the backups are lost with their target"
+
+
 def _changes(plan: Plan) -> Iterator[str]:
     answers = plan.answers
     paths = answers.layout
     yield from (change.description for change in plan.server_changes)
     yield from (f"save a login of {role.name} in {folder}" for folder, role in plan.logins.items())
-    if answers.target.path and not os.path.exists(answers.target.path):
-        yield f"create the folder {answers.target.path}"
+    yield from (f"create the folder {folder}" for folder in answers.new_folders)
     yield "encrypt backups to two identities: the safe's, and this host's for drills"
     yield from (f"no longer encrypt to {shorten_recipient(key)}" for key in plan.dropped_recipients)
-    beside = f"{layout.SECRETS}, {layout.STORE_SCRIPT}, {layout.UNIT} and {layout.CRONTAB}"
-    yield f"write {paths.document}, and beside it {beside}"
+    beside = ", ".join((layout.SECRETS, *plan.scripts, layout.UNIT, layout.CRONTAB))
+    yield f"write {paths.document}, and beside it {beside} and a record of the safe"
     yield "leave the safe as it is" if answers.saved else f"write the safe {paths.safe}"
 
 
 def _notes(plan: Plan) -> Iterator[str]:
     """Yield what is worth knowing, though nothing is wrong."""
     answers = plan.answers
-    if answers.may_delete_earlier_backups:
-        yield (
-            "The safe's retention, which may be out of date, will also delete earlier backups of"
-            f" {answers.name} in this target."
-        )
     for address in missing_from(
         plan.document["spec"]["connection"]["addresses"], answers.cluster.given_addresses
     ):
@@ -119,8 +122,8 @@ def _warnings(plan: Plan) -> Iterator[str]:
     for file in filter(None, (plan.drill_program, cluster.connection.client_key_file)):
         if is_closed_to_service(file):
             yield f"the systemd service needs {file}: let it read that, outside /home, /root and /tmp"
-    if answers.target.path:
-        yield from service_warnings(answers.target.path)
+    for folder in filter(None, (target.path for target in answers.targets)):
+        yield from service_warnings(folder)
     yield from _variable_warnings(plan)
     if not answers.receivers:
         yield "nobody is notified when backups fail: give a ping and a receiver, or --notify-file"
@@ -151,3 +154,6 @@ def _variable_warnings(plan: Plan) -> Iterator[str]:
             )
     if not answers.users[Purpose.BACKUP] and (names := find_login_variables(answers.target)):
         yield f"the jobs do not get this shell's {', '.join(names)}: give the store's keys in --credentials"
+    offsite = answers.offsite
+    if offsite and not offsite.credentials and (names := find_login_variables(offsite.target)):
+        yield f"the jobs do not get this shell's {', '.join(names)}: give the keys in --offsite-credentials"

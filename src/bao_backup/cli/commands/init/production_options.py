@@ -51,10 +51,20 @@ _OPTIONS = (
         help="With --production: file or folder with the keys of the store's user that deletes old backups.",
     ),
     click.option(
+        "--offsite",
+        metavar="URL",
+        help="With --production: a second bucket or folder, which keeps a copy of every backup.",
+    ),
+    click.option(
+        "--offsite-credentials",
+        type=_PATH,
+        help="With --production: file or folder with the keys of the offsite store's user.",
+    ),
+    click.option(
         "--store-ca",
         type=_PATH,
         metavar="FILE",
-        help="With --production: the store's CA, in PEM. Default: AWS_CA_BUNDLE.",
+        help="With --production: the CA of each store, in one PEM file. Default: AWS_CA_BUNDLE.",
     ),
     click.option(
         "--notify-file",
@@ -89,6 +99,8 @@ class ProductionOptions(NamedTuple):
     cluster: str | None
     credentials: Path | None
     prune_credentials: Path | None
+    offsite: str | None
+    offsite_credentials: Path | None
     store_ca: Path | None
     notify_file: Path | None
     role_prefix: str

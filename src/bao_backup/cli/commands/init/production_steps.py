@@ -1,6 +1,7 @@
 """The steps that `init --production` leaves to the user."""
 
 from collections.abc import Iterator
+from pathlib import Path
 
 from bao_backup.core import shell
 from bao_backup.core.notify.receivers import Receiver, watched_command
@@ -9,19 +10,17 @@ from bao_backup.core.policies.file import SERVICE_USER
 from bao_backup.core.policies.request import Purpose
 from bao_backup.core.products import VAULT
 from bao_backup.core.setup import layout
-from bao_backup.core.setup.store_script import MINIO_ALIAS_VARIABLE
+from bao_backup.core.setup.store_script import MINIO_ALIAS_VARIABLE, StoreScript
 from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 from bao_backup.executor.setup.host import find_other_service, is_shared_with_service, own_parts
+from bao_backup.executor.setup.record import find_outdated_safes, record_file
 from bao_backup.executor.setup.run import Plan
 from bao_backup.terminal.output import print_message
 
 _ADD_USER = f"useradd --system --home-dir /var/lib/bao-backup --shell /usr/sbin/nologin {SERVICE_USER}"
 _NEIGHBOURS = (
-    "If this target has earlier backups, see whose they are. If they are another cluster's, delete the"
-    " store's two users, and start over with new ones and another name:"
-)
-_PREVIEW = (
-    "See which earlier backups the retention will delete. To keep them, first raise it in the document:"
+    "If a target has earlier backups, see whose they are. If they are another cluster's, delete the"
+    " store's users, and start over with new ones and another name:"
 )
 _OWN_LOGIN = (
     "These commands and cron use your own cloud login if you have one, but the service does not. To use only"
@@ -51,12 +50,10 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
         yield _service_user_step(plan)
     if plan.proxy_variables:
         yield _proxy_step(plan)
-    yield _store_step(plan)
+    yield from (_store_step(paths.folder / name, script) for name, script in plan.scripts.items())
     # After a lost host, `check` fails until a backup is encrypted to the new drill identity.
-    if answers.existing is None and not plan.dropped_recipients:
+    if None in answers.listings and not plan.dropped_recipients:
         yield _NEIGHBOURS, f"bao-backup check {config}"
-    if answers.may_delete_earlier_backups:
-        yield _PREVIEW, f"bao-backup prune {config} --dry-run"
     cron = f"This host's service backs up another cluster, so use cron, {_CRON_LIMITS}:"
     if can_serve:
         yield (
@@ -79,6 +76,8 @@ def _steps(plan: Plan) -> Iterator[tuple[str, ...]]:
         yield ("See the scheduler's own ping arrive: within a minute, or at the time of cron's backup.",)
     if plan.other_addresses:
         yield "Put the new addresses into the safe:", _update_safe_command(plan, "--accept-other-addresses")
+    elif find_outdated_safes(paths.document, str(paths.secrets)):
+        yield "The safe lacks some of this host's settings. Update it:", _update_safe_command(plan)
     if plan.dropped_recipients:
         yield from _lost_host_steps(plan)
     has_page = (paths.safe / layout.SAFE_PAGE).exists()  # a safe that was made by hand has none
@@ -101,7 +100,14 @@ def _secrets_step(plan: Plan, missing: list[str]) -> tuple[str, ...]:
 def _service_user_step(plan: Plan) -> tuple[str, ...]:
     """A folder that also holds other files keeps its group, which their readers may need."""
     folder = plan.answers.layout.folder
-    own = {*plan.files.paths, *plan.identities.paths, *plan.logins, *plan.further_secrets}
+    own = {
+        *plan.files.paths,
+        *plan.safe_files.paths,
+        *plan.identities.paths,
+        *plan.logins,
+        *plan.further_secrets,
+    }
+    own.add(record_file(plan.answers.layout.document))
     parts = list(own_parts(folder, own))
     files = shell.join(map(str, parts))
     enter = "" if parts == [folder] else f" It must be able to enter {folder}, which holds others, too."
@@ -122,9 +128,9 @@ def _proxy_step(plan: Plan) -> tuple[str, ...]:
     )
 
 
-def _store_step(plan: Plan) -> tuple[str, ...]:
-    script = plan.script
-    sentences = ["Grant the permissions, as the store's administrator."]
+def _store_step(file: Path, script: StoreScript) -> tuple[str, ...]:
+    store = "the offsite store" if file.name == layout.OFFSITE_SCRIPT else "the store"
+    sentences = [f"Grant the permissions, as {store}'s administrator."]
     if MINIO_ALIAS_VARIABLE in script.variables:
         sentences.append(f"This script works only on MinIO: for another store, follow {ACCESS_TABLE}.")
     else:
@@ -133,8 +139,7 @@ def _store_step(plan: Plan) -> tuple[str, ...]:
     if script.placeholders:
         sentences.append(f"First fill in {', '.join(script.placeholders)}, as the script's comments say.")
     variables = "".join(f"{name}=NAME " for name in script.variables)
-    file = shell.quote(str(plan.answers.layout.folder / layout.STORE_SCRIPT))
-    return " ".join(sentences), f"{variables}sh {file}"
+    return " ".join(sentences), f"{variables}sh {shell.quote(str(file))}"
 
 
 def _lost_host_steps(plan: Plan) -> Iterator[tuple[str, ...]]:

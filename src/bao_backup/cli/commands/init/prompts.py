@@ -124,6 +124,7 @@ class Prompter:
         *,
         as_default: bool = False,
         keep_default: bool = False,
+        optional: bool = False,
     ) -> str:
         """Prompt until `validate` accepts the answer, and return the answer.
 
@@ -135,10 +136,14 @@ class Prompter:
             as_default: in interactive use, only offer `option_value` as the prompt's default.
             keep_default: offer the default again after it was rejected, because the mistake may be in a
                 follow-up answer such as a password.
+            optional: return "" if there is no answer.
         """
         default = option_value if as_default and self.interactive else None
         while True:
-            text = self.read_text(question, None if default else option_value, option, default=default)
+            if not optional:
+                text = self.read_text(question, None if default else option_value, option, default=default)
+            elif not (text := option_value or self.read_optional(question)):
+                return ""
             try:
                 print_message(validate(text))
             except BaoBackupError as error:

@@ -15,10 +15,13 @@ from bao_backup.cli.commands.init.prompts import Prompter
 from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.server_options import ServerOptions, select_login
 from bao_backup.core import shell
+from bao_backup.core.errors.base import PartialSuccessError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.addresses import missing_from
 from bao_backup.executor.setup.cluster import find_cluster
 from bao_backup.executor.setup.host_files import HostFiles, read_host_files
+from bao_backup.executor.setup.record import write_record
 from bao_backup.executor.setup.safe import check_apart
 from bao_backup.executor.setup.update import Update, apply_update, plan_update, read_own_recipient
 from bao_backup.terminal.output import print_message, print_warnings, write_data
@@ -46,9 +49,8 @@ def update_safe(prompter: Prompter, file: Path, server: ServerOptions, options: 
     token = read_token(select_login(host.connection, server, os.environ, Path.home())).value
     cluster = find_cluster(host.connection, token, only_nodes=True)
     source = click.get_current_context().get_parameter_source("role_prefix")
-    update = plan_update(
-        safe, host, cluster, None if source is ParameterSource.DEFAULT else options.role_prefix
-    )
+    role_prefix = None if source is ParameterSource.DEFAULT else options.role_prefix
+    update = plan_update(safe, host, cluster, role_prefix, datetime.now(UTC))
     if update.is_empty:
         print_message(f"the safe of {host.name} is up to date, so nothing was changed")
         print_warnings(_warnings(update, host))
@@ -60,6 +62,12 @@ def update_safe(prompter: Prompter, file: Path, server: ServerOptions, options: 
         confirm_plan(prompter, update.other_addresses, options, layout.UPDATE_ACTION)
         _report(update, host, apply_update(update, datetime.now(UTC)))
     print_message(f"Move the safe, {safe}, off this machine, in place of every older copy.")
+    try:
+        write_record(safe, host.file)
+    except ConfigurationError as error:
+        why = f"the safe is up to date, but the host cannot notice when that changes: {error.summary}"
+        hint = "run the command again as a user who may write beside the document"
+        raise PartialSuccessError("record the safe on this host", why, hint=hint) from error
 
 
 def _changes(update: Update) -> Iterator[str]:
