@@ -18,10 +18,11 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
-from bao_backup.terminal.output import print_message, write_data
+from bao_backup.terminal.output import print_message, print_warnings, write_data
 from bao_backup.terminal.warnings import collected_warnings, collecting_warnings
 
 if TYPE_CHECKING:
+    from bao_backup.core.health.finding import Finding
     from bao_backup.core.notify.run_findings import RunReport
     from bao_backup.core.schedule.cron import Schedule
     from bao_backup.flows.notify.cron_run import Job
@@ -32,6 +33,8 @@ _RESULT_KEY = "bao_backup.result"
 _SCHEDULE_KEY = "bao_backup.schedule"
 _TARGETS_KEY = "bao_backup.targets"
 _FAILED_COPIES_KEY = "bao_backup.failed_copies"
+_SAFE_KEY = "bao_backup.safe"
+_HAS_RECEIVERS_KEY = "bao_backup.has_receivers"
 
 
 def record_run_result(result: Result, schedule: Schedule | None = None) -> None:
@@ -49,6 +52,14 @@ def record_run_targets(covered: Collection[str], tried: Mapping[str, Result] | N
     when the command ends, so it may still add to them.
     """
     click.get_current_context().meta[_TARGETS_KEY] = covered, tried
+
+
+def report_safe_findings(findings: tuple[Finding, ...] | None) -> None:
+    """Record the findings about the safe for the receivers, or print them if there is no receiver."""
+    meta = click.get_current_context().meta
+    meta[_SAFE_KEY] = findings
+    if findings and not meta.get(_HAS_RECEIVERS_KEY):
+        print_warnings(f"{finding.message}; {finding.remedy}" for finding in findings)
 
 
 def failed_copies_reader() -> Callable[[], Collection[str]]:
@@ -125,6 +136,7 @@ def _run_and_notify(name: str, run: Callable[[], Any], notify: NotifyOptions, op
     sender = f"{name} on {socket.gethostname()}"
     notifications = RunNotifications(name, notifiers, _build_job(name, options, notify), sender, clock, warn)
     meta[_FAILED_COPIES_KEY] = notifications.failed_copies
+    meta[_HAS_RECEIVERS_KEY] = notifications.has_receivers
     started = clock.now()
     notifications.begin()
     try:
@@ -142,7 +154,9 @@ def _run_and_notify(name: str, run: Callable[[], Any], notify: NotifyOptions, op
         if _RESULT_KEY in meta:
             covered, tried = meta.get(_TARGETS_KEY, (None, None))
             run_report = _build_report(name, options, meta[_RESULT_KEY], covered, tried)
-            run_report = run_report._replace(schedule=meta.get(_SCHEDULE_KEY))
+            run_report = run_report._replace(
+                schedule=meta.get(_SCHEDULE_KEY), safe_findings=meta.get(_SAFE_KEY)
+            )
             if name != "backup" and job_found_primary_emptied(
                 _build_job("backup", {"source": source}, notify)
             ):

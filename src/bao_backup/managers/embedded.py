@@ -36,6 +36,7 @@ from bao_backup.managers.first_listing import FirstListings
 from bao_backup.managers.health_board import HealthBoard
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterMetrics
+from bao_backup.managers.safe_watch import FindOutdatedSafes, SafeWatch
 from bao_backup.managers.watched_files import WatchedFiles
 from bao_backup.ports.runtime import Runtime
 from bao_backup.wiring import connect_for_run
@@ -76,6 +77,7 @@ class LocalManager:
         log: receives events and errors.
         grace: how long runs may continue after SIGTERM, in seconds.
         max_runs: the maximum number of concurrent runs.
+        find_outdated_safes: compares the host's files with the records of its safes.
         wrap: for tests: wraps the runtime of the loop.
 
     Raises AnotherManagerError, and ConfigurationError when `config` cannot be read at all.
@@ -90,6 +92,7 @@ class LocalManager:
         log: LineLog,
         grace: float = 300.0,
         max_runs: int = 4,
+        find_outdated_safes: FindOutdatedSafes = dict,
         wrap: Callable[[Runtime], Runtime] = lambda runtime: runtime,
     ) -> None:
         self._secrets = secrets
@@ -115,6 +118,7 @@ class LocalManager:
         self._state = StateWatch(self.runtime, self.health, log, clock)
         self._isolation = IsolationWatch(self.health, log, clock)
         self._listings = FirstListings(self.runtime, secrets, clock, self._log_error)
+        self._safes = SafeWatch(self.runtime, find_outdated_safes, self._log_error)
         if copy := self.runtime.database.pre_migration_copy:
             message = f"the manager's state was migrated; the previous state is kept in {copy} for a rollback"
             log.write(message, reason="StateMigrated")
@@ -208,6 +212,7 @@ class LocalManager:
             asyncio.get_running_loop().add_signal_handler(signum, on_signal)
         self._reload_documents()
         self._listings.start(self.runtime.documents.entries)
+        watching_safes = asyncio.create_task(self._safes.run())
         await self._listings.wait(LISTING_GRACE)
         self.health.source = LocalClusters(self.runtime)
         self._started = True
@@ -224,6 +229,7 @@ class LocalManager:
             finally:
                 drained.set()
                 polling.cancel()
+                watching_safes.cancel()
 
     async def _poll(self) -> None:
         """Poll for changed files, state and requests, and publish the manager's findings, until cancelled."""

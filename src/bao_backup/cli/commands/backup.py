@@ -14,6 +14,7 @@ from bao_backup.cli.notifications import (
     failed_copies_reader,
     record_run_result,
     record_run_targets,
+    report_safe_findings,
     with_notifications,
 )
 from bao_backup.cli.selection.backups import class_option
@@ -28,6 +29,7 @@ from bao_backup.cli.selection.cluster import (
 )
 from bao_backup.cli.selection.encryption import encrypt_option, reject_encrypt_to, with_environment_recipients
 from bao_backup.cli.selection.manager import state_option
+from bao_backup.cli.selection.safe import check_safe
 from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
 from bao_backup.cli.selection.timeouts import retry_policy_from_wait, wait_option
 from bao_backup.core.catalog.backups import Trigger
@@ -110,12 +112,13 @@ def backup_command(  # noqa: PLR0913 - one for each option
     hold_run_claim()
     is_default_state = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
     schedule: Schedule | None = None
+    cluster: str | None = None
 
     def apply_options(settings: RunSettings) -> RunSettings:
         return _apply_class(with_trusted_keys(settings, source), trigger)
 
     def load() -> RunSettings | SlotRuns:
-        nonlocal schedule
+        nonlocal schedule, cluster
         check_option_conflicts(source)
         if source.target is not None:
             from bao_backup.cli.selection.without_document import settings_from_options
@@ -142,6 +145,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
                 ),
             )
             schedule = document.schedule
+            cluster = f"{document.metadata.namespace}/{document.metadata.name}"
             require_requested_encryption(runs.backups[PRIMARY].target, document.warnings)
         require_requested_encryption(runs.backups[PRIMARY].target, find_variable_request(os.environ))
         _refuse_during_restore(runs.backups[PRIMARY], state, is_default_state=is_default_state)
@@ -164,6 +168,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
             is_standalone=is_standalone,
         )
     record_run_result(run_result, schedule)
+    report_safe_findings(check_safe(source, cluster))
     if error is not None:
         print_error(error, verbose=invocation.verbose)
     for expiry in run_result.expiries:

@@ -33,6 +33,7 @@ from bao_backup.cli.selection.encryption import (
 from bao_backup.cli.selection.explicit_options import explicit_option_names
 from bao_backup.cli.selection.manager import ManagerSelection, import_with_operator_extra, manager_options
 from bao_backup.cli.selection.notify import NotifyOptions, cron_advice, notify_options
+from bao_backup.cli.selection.safe import check_safe
 from bao_backup.cli.selection.server_options import ServerOptions, reject_server_options, server_options
 from bao_backup.cli.selection.target import open_target
 from bao_backup.cli.selection.timeouts import Seconds
@@ -42,7 +43,7 @@ from bao_backup.cli.selection.without_document import (
     resolve_backup_target,
 )
 from bao_backup.core.catalog.names import cluster_prefix
-from bao_backup.core.check.report import CheckReport, LineState
+from bao_backup.core.check.report import CheckReport, LineState, warning_line
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.encryption_requests import find_variable_request, require_requested_encryption
 from bao_backup.core.documents.secondary_targets import PRIMARY
@@ -320,12 +321,15 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
     )
     if document is None or document.spec.backup is None:
         return prepared
+    is_primary = source.target_name in {None, PRIMARY}
+    safe_findings = check_safe(source, f"{settings.namespace}/{settings.name}") if is_primary else None
     request = replace(
         prepared.request,
         schedule=document.schedule,
         suspended=document.spec.backup.suspend,
         other_recipients=_other_recipients(source),
-        is_primary=source.target_name in {None, PRIMARY},
+        is_primary=is_primary,
+        host_lines=tuple(warning_line("safe", found.message, found.remedy) for found in safe_findings or ()),
         target_name=source.target_name or PRIMARY,
         # The settings of backup runs leave out the retention that a prune applies.
         expected=replace(prepared.request.expected, retention=document.spec.backup.policy),

@@ -21,6 +21,7 @@ from bao_backup.cli.selection.manager import page_option, state_option
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.core.formatting import format_count
+from bao_backup.executor.setup.record import find_outdated_safes
 from bao_backup.host.file_names import redact_path
 from bao_backup.managers.document_check import validate_files
 from bao_backup.managers.embedded import LocalManager, read_cluster_metrics
@@ -122,6 +123,7 @@ def serve_command(  # noqa: PLR0913 - one for each option
         log=log,
         grace=grace,
         max_runs=max_runs,
+        find_outdated_safes=partial(find_outdated_safes, config, secrets_folder),
     )
     paths = path_options({"--config": config, "--secrets": secrets, "--state": state})
     selection = paths | path_options({"--notify-file": notify.file})

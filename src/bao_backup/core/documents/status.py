@@ -18,6 +18,8 @@ LOCK_HOLDER = "openbaocluster/backup"
 #: The condition that says whether `serve` has looked for earlier backups. Its first backup removes it. Until
 #: then, `lastBackupTime` comes from that listing.
 TARGET_LISTED = "TargetListed"
+#: The condition that `serve` sets to False while the cluster's safe is outdated. Otherwise it is absent.
+SAFE_CURRENT = "SafeCurrent"
 #: The condition that exists from a change of the target until a backup is known in the new one.
 TARGET_MOVED = "TargetMoved"
 

@@ -15,7 +15,7 @@ from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.secondary_targets import COPY, PRIMARY
-from bao_backup.core.documents.status import TARGET_LISTED, BackupStatus, MaintenanceStatus
+from bao_backup.core.documents.status import SAFE_CURRENT, TARGET_LISTED, BackupStatus, MaintenanceStatus
 from bao_backup.core.errors.base import error_type_for_reason
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.errors.rewording import reword_for_cluster_document
@@ -75,6 +75,9 @@ RESOLVED_BY_RUN = frozenset(
         Code.RETENTION_FAILED,
     }
 )
+
+#: The conditions that are a finding while they are False, with their message as it is.
+_CODE_BY_CONDITION = {"KeysProven": Code.KEYS_NOT_PROVEN, SAFE_CURRENT: Code.SAFE_OUTDATED}
 
 #: The number of consecutive failed slots at which the finding becomes critical.
 CRITICAL_FAILURES = 3
@@ -274,8 +277,8 @@ def backup_findings(
             continue
         since = condition.last_transition_time
         message = condition.message
-        if condition.type == "KeysProven":
-            yield build_finding(Code.KEYS_NOT_PROVEN, since, message)
+        if code_of_type := _CODE_BY_CONDITION.get(condition.type):
+            yield build_finding(code_of_type, since, message)
         elif condition.type in {PRIMARY_WORKS, TARGET_LISTED}:
             yield build_finding(Code.PRIMARY_TARGET_FAILING, since, message, reason=condition.reason)
         # A later successful backup ends the finding. The condition waits for the repeated check.

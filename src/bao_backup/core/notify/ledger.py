@@ -216,8 +216,9 @@ def pending_notices(
     current: Mapping[FindingKey, OpenFinding],
     receivers: Collection[str],
     now: datetime,
+    sent_once: Collection[str] = ONE_TIME_CODES,
 ) -> tuple[Notice, ...]:
-    """Return the notices that are pending for a receiver, the most urgent first."""
+    """Return a receiver's pending notices, the most urgent first. The codes `sent_once` get no reminder."""
     notices = []
     for key, entry in ledger.get(receiver, {}).items():
         if entry.ended:
@@ -229,9 +230,7 @@ def pending_notices(
             if entry.told is None or not set(_cause_checksums(finding)).issubset(entry.causes or ()):
                 notices.append(build_notice(key.cluster, finding, NoticeState.FIRING))
             # abs(), because the clock may have been set back.
-            elif (
-                abs(now - entry.told) >= REMINDER_INTERVALS[entry.severity] and key.code not in ONE_TIME_CODES
-            ):
+            elif abs(now - entry.told) >= REMINDER_INTERVALS[entry.severity] and key.code not in sent_once:
                 notices.append(build_notice(key.cluster, finding, NoticeState.REMINDER))
     return tuple(sorted(notices, key=_urgency_order))
 

@@ -41,6 +41,8 @@ class RunReport(NamedTuple):
     primary_emptied: bool = False
     #: The document's schedule: a renewed token must last until its next slot. None: unknown.
     schedule: Schedule | None = None
+    #: The findings about the cluster's safe. None: it was not checked.
+    safe_findings: tuple[Finding, ...] | None = None
 
     @property
     def backup_target(self) -> str:
@@ -64,6 +66,7 @@ def run_findings(run: RunReport) -> Iterator[Finding]:
         yield run_warning_finding(command, finished, warnings)
     if command == "backup" and run.result.succeeded:
         yield from _backup_findings(run)
+    yield from run.safe_findings or ()
 
 
 def _describe_work(command: str, target: str) -> str:

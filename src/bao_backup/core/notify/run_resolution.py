@@ -104,9 +104,14 @@ def classify_absence_after_run(run: RunReport, code: str, subject: str, notes: J
     `code` and `subject` identify the finding. `notes` is the job's saved state, already updated from this
     run.
     """
-    if code == Code.CREDENTIAL_EXPIRING:  # its subject is not a target
-        result = run.target_results.get(run.selected_target)
-        return _repaired_if(result is not None and has_listed_target(result))
+    selected = run.target_results.get(run.selected_target)
+    # These findings are not about a target. They have ended if the run has looked.
+    has_looked: dict[str, bool] = {
+        Code.CREDENTIAL_EXPIRING: selected is not None and has_listed_target(selected),
+        Code.SAFE_OUTDATED: run.safe_findings is not None,
+    }
+    if code in has_looked:
+        return _repaired_if(has_looked[code])
     if subject and run.configured_targets is not None and subject not in run.configured_targets:
         return Absence.UNWATCHED
     damaged = subject in notes.damage and code in {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.COPY_FAILED}

@@ -75,6 +75,8 @@ class CheckRequest(Value, frozen=True, kw_only=True):
     target_name: str | None = None
     #: The names of the lines whose credentials cannot be read here.
     unreadable: tuple[str, ...] = ()
+    #: What the command has found out from the host's files.
+    host_lines: tuple[CheckLine, ...] = ()
 
 
 class CheckFlow:
@@ -162,7 +164,8 @@ class CheckFlow:
         if self._request.is_primary:
             self._check_recovery()
         self._lines.skip(self._request.unreadable, "not tried, because its credentials cannot be read here")
-        self._lines.add(self._check_schedule())
+        for line in (self._check_schedule(), *self._request.host_lines):
+            self._lines.add(line)
         return self.report
 
     def _check_unmanaged(self) -> None:

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.cluster import loss_findings
 from bao_backup.core.health.finding import (
+    ONE_TIME_CODES,
     Code,
     CompleteCommands,
     leave_commands_unchanged,
@@ -48,6 +49,8 @@ from bao_backup.ports import Clock
 from bao_backup.ports.notifier import LedgerStore, Notifiers, without_pings
 
 _MAX_ATTEMPTS = 2
+#: Fetching a safe takes days, and a message every night would teach people to ignore the backups' messages.
+_SENT_ONCE = ONE_TIME_CODES | {Code.SAFE_OUTDATED}
 
 
 class Job(NamedTuple):
@@ -88,6 +91,11 @@ class RunNotifications:
         self._receiver_names = list(without_pings(self._notifiers) or without_pings(notifiers))
         self._ledger = SavedLedger(job.store, warn)
         self._start_ping = threading.Thread(target=self._send_ping, args=(MessageKind.START,), daemon=True)
+
+    @property
+    def has_receivers(self) -> bool:
+        """Whether anybody gets the findings. A ping tells only of a failure."""
+        return bool(self._receiver_names)
 
     def begin(self) -> None:
         """Send the start ping in the background."""
@@ -261,7 +269,7 @@ class RunNotifications:
         if not self._receiver_names:
             return ()
         pending = {
-            name: pending_notices(ledger.entries, name, current, self._receiver_names, now)
+            name: pending_notices(ledger.entries, name, current, self._receiver_names, now, _SENT_ONCE)
             for name in self._receiver_names
         }
         accepted = self._deliver(ledger, pending, now)
