@@ -117,7 +117,7 @@ class RestorePins:
         try:
             return call_with_timeout(STEP_TIMEOUT, list_backups)
         except (BaoBackupError, TimeoutError) as error:
-            if not place.has_only_copies:
+            if not place.is_optional:
                 command = self._pin_command(place, display_id(stored_key) if stored_key else LATEST)
                 self.warnings.append(
                     f"nothing was pinned in a target that cannot be listed: {describe_error(error)}; "

@@ -10,7 +10,7 @@ from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.executor.next_backup import describe_error
 from bao_backup.flows.restore.records import RecordFolder
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.read import map_concurrently
+from bao_backup.flows.storage.read import find_concurrently
 from bao_backup.flows.transfer.fail_fast import with_own_timeout
 from bao_backup.host.blocking import call_with_timeout
 from bao_backup.ports import Store
@@ -55,10 +55,8 @@ class RestoreRecords:
             else:
                 folder.record_attempt(document_id(settings), settings.restore, created)
 
-        def warn(failure: str) -> None:
+        for failure in self._in_each_target(look_up_or_record):
             self.warnings.append(f"{failure}; if this document stays in Git, it may run again")
-
-        self._in_each_target(look_up_or_record, warn)
 
     def record_success(self, proposal: Proposal) -> None:
         """Record that the server has the backup, or may have it."""
@@ -70,19 +68,22 @@ class RestoreRecords:
             servers=proposal.members or (),
             now=self._context.clock.now(),
         )
-        self._in_each_target(write, self._context.reporter.report)
+        failures = self._in_each_target(write)
+        if failures and len(failures) == len(self._locations):  # `begin` reads them all, so one is enough
+            self._context.reporter.report(failures[0])
 
-    def _in_each_target(
-        self, step: Callable[[RecordFolder], None], on_failure: Callable[[str], None]
-    ) -> None:
+    def _in_each_target(self, step: Callable[[RecordFolder], None]) -> list[str]:
+        """Do the step in all targets at once. Returns a message for each one in which it failed."""
+
         def run_step(location: BackupLocation) -> None:
             store = with_own_timeout(self._open_store(location), RECORD_TIMEOUT)
             step(RecordFolder(store, location.prefix))
 
-        def try_step(name: str) -> None:
+        def try_step(name: str) -> str | None:
             try:
                 call_with_timeout(RECORD_TIMEOUT, partial(run_step, self._locations[name]))
             except Exception as error:  # noqa: BLE001 - not even a defect here may fail a restore
-                on_failure(f"cannot use the restore records in {name}: {describe_error(error)}")
+                return f"cannot use the restore records in {name}: {describe_error(error)}"
+            return None
 
-        map_concurrently(try_step, list(self._locations))
+        return list(find_concurrently(try_step, list(self._locations)).values())

@@ -372,7 +372,14 @@ def _other_sources(document: OpenBaoCluster, run: RunSettings, secrets: str) -> 
     for secondary in backup.secondaries:
         location = settings_for_copy(run, backup, secondary.name, secrets).copies
         if location:
-            sources.append(OtherSource(name=secondary.name, location=location, fallback=secondary.fallback))
+            sources.append(
+                OtherSource(
+                    name=secondary.name,
+                    location=location,
+                    fallback=secondary.fallback,
+                    keeps_everything=secondary.retention is None,
+                )
+            )
     return tuple(sources)
 
 

@@ -13,8 +13,8 @@ class Place(NamedTuple):
     folder: str
     #: Whether the restore may read from it. Otherwise it is the overwritten cluster's, such as staging's.
     is_source: bool = True
-    #: Whether it is a secondary target that takes no backups itself.
-    has_only_copies: bool = False
+    #: Whether it needs no pin of its own: it takes no backups itself, or no known retention applies to it.
+    is_optional: bool = False
 
     def is_at(self, location: BackupLocation | None) -> bool:
         """Whether this is the location's own folder."""
@@ -27,7 +27,7 @@ def find_places(settings: RestoreSettings, stored_key: str | None) -> list[Place
     `stored_key` is the restored backup's. It is None for a file, and for another tool's snapshot.
     """
     places = [
-        Place(other.location, other.location.prefix, has_only_copies=not other.fallback)
+        Place(other.location, other.location.prefix, is_optional=other.keeps_everything or not other.fallback)
         for other in settings.other_sources
     ]
     if settings.source and stored_key:

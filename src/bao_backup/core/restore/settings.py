@@ -37,6 +37,8 @@ class OtherSource(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     location: BackupLocation
     #: Whether it is a fallback target, whose backups `latest` and `before` may also select.
     fallback: bool = False
+    #: Whether the document has no retention for it, as in a safe. Command line only.
+    keeps_everything: bool = False
 
     @property
     def is_mounted_in_job(self) -> bool:
