@@ -56,6 +56,7 @@ from bao_backup.core.run.environment import SETTINGS_VARIABLE
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_target
 from bao_backup.core.values import Value
+from bao_backup.executor.own_cluster import find_own_cluster_id
 from bao_backup.executor.targets.nesting import describe_nesting
 from bao_backup.executor.tasks.check import PreparedCheck, prepare_check
 from bao_backup.executor.tasks.runner import run_task
@@ -292,7 +293,7 @@ def _table_rows(report: CheckReport) -> Iterator[tuple[str, str, str]]:
 
 
 def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: float) -> PreparedCheck:
-    """Prepare the check that the options describe. Sends no request.
+    """Prepare the check that the options describe. For a secondary target, ask the server for its ID.
 
     Raises ConfigurationError for options that contradict each other, are incomplete or invalid.
     """
@@ -329,6 +330,7 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         suspended=document.spec.backup.suspend,
         other_recipients=_other_recipients(source),
         is_primary=is_primary,
+        cluster_id="" if is_primary else find_own_cluster_id(settings, print_message),
         host_lines=tuple(warning_line("safe", found.message, found.remedy) for found in safe_findings or ()),
         target_name=source.target_name or PRIMARY,
         # The settings of backup runs leave out the retention that a prune applies.

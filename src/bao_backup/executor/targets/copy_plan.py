@@ -48,7 +48,7 @@ from bao_backup.executor.targets.copy_route import (
 )
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.backup.write_probe import backups_missing_error
-from bao_backup.flows.catalog.unmanaged import describe_shared_folder, read_cluster_id
+from bao_backup.flows.catalog.unmanaged import describe_shared_folder, read_cluster_id, read_newest_receipt
 from bao_backup.flows.retention.turns import check_cluster_has_backups
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.targets.copy import is_same_store
@@ -171,8 +171,8 @@ def check_same_prefix(selected: SelectedBackups, url: str) -> None:
 def plan_copy(request: CopyRequest, context: RunContext) -> CopyPlan:
     """List the backups in the destination and in all sources, and return the plan of the copy.
 
-    Raises ConfigurationError if source and destination are the same, and IdentityError if backups from a
-    secondary target must be decrypted but there is no private key.
+    Raises ConfigurationError if the destination is the source or another site's folder, and IdentityError if
+    backups from a secondary target must be decrypted but there is no private key.
     """
     selected = request.selected
     destination = request.destination
@@ -196,6 +196,8 @@ def plan_copy(request: CopyRequest, context: RunContext) -> CopyPlan:
         if not fallbacks:
             raise
         return CopyPlan(fallbacks, copies, None, error, warnings)
+    if request.role is SourceRole.PRIMARY and request.rules is not None:
+        _refuse_neighbours_folder(main_source, destination, copies)
     sources = (
         main_source._replace(required=_find_own_newest(request, main_source, copies, context)),
         *fallbacks,
@@ -244,6 +246,31 @@ def _list_main_source(
     if request.hands_over_encrypted:
         backups = as_taken_by_fallback(backups)
     return CopySource(selected, request.role, backups)
+
+
+def _refuse_neighbours_folder(
+    source: CopySource, destination: OpenTarget, copies: Sequence[StoredBackup]
+) -> None:
+    """Raise ConfigurationError if the first copy would become another site's `latest`, which it cannot open.
+
+    A set-up cannot see that site's backups while its keys have no permissions. A restore may change a
+    cluster's ID, so only an ID and recipients that both differ prove another site.
+    """
+    recipients = set(destination.target.recipients)
+    source_keys = {plain_key(backup.key) for backup in source.backups}
+    if not recipients or any(plain_key(copy.key) in source_keys for copy in copies):
+        return
+    theirs = read_newest_receipt(destination.store, copies)
+    if theirs is None or not recipients.isdisjoint(theirs.recipients):
+        return
+    own_id = read_cluster_id(source.selected.store, source.backups)
+    if len({own_id, theirs.cluster.id} - {""}) > 1:
+        why = (
+            f"it has backups of the cluster {theirs.cluster.id} under this name, with other recipients, but"
+            f" this cluster is {own_id}; nothing was copied"
+        )
+        hint = "give this cluster a name of its own, or this target another bucket or folder"
+        raise ConfigurationError(f"copy to {destination.location}", why, hint=hint)
 
 
 def _find_own_newest(

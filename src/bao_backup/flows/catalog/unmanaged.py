@@ -41,12 +41,18 @@ _MAX_RECEIPTS = 1000
 _ACCESS_ERRORS = (StorageDeniedError, StorageKeyError)
 
 
-def read_cluster_id(store: Readable, backups: Sequence[StoredBackup]) -> str:
-    """Return the cluster id in the newest good backup's receipt. Empty if it is unknown."""
+def read_newest_receipt(store: Readable, backups: Sequence[StoredBackup]) -> Receipt | None:
+    """Return the newest good backup's receipt. None if there is none, or it cannot be read."""
     for backup in islice(good_backups(backups), 1):
         with suppress(StorageError, VerificationError):
-            return read_receipt(store, backup.key).cluster.id
-    return ""
+            return read_receipt(store, backup.key)
+    return None
+
+
+def read_cluster_id(store: Readable, backups: Sequence[StoredBackup]) -> str:
+    """Return the cluster id in the newest good backup's receipt. Empty if it is unknown."""
+    receipt = read_newest_receipt(store, backups)
+    return receipt.cluster.id if receipt else ""
 
 
 def find_unmanaged(

@@ -71,6 +71,8 @@ class CheckRequest(Value, frozen=True, kw_only=True):
     plaintext: PlaintextRule = PlaintextRule.ALWAYS
     #: The server is checked with the primary target. Drills read it, so only it calls for an identity.
     is_primary: bool = True
+    #: The cluster's ID, for the check of a secondary target. Empty if it is unknown.
+    cluster_id: str = ""
     #: The target's name in the document, for printed commands. None without a document.
     target_name: str | None = None
     #: The names of the lines whose credentials cannot be read here.
@@ -183,7 +185,7 @@ class CheckFlow:
                 store,
                 request.expected.prefix,
                 backups,
-                self._server.cluster_id,
+                self._server.cluster_id or request.cluster_id,
                 self._trusted,
                 target_name=request.target_name,
                 now=self._context.clock.now(),
