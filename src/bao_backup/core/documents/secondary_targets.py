@@ -71,6 +71,11 @@ class SecondaryTarget(DocumentPart, frozen=True, kw_only=True):
     ] = None
 
 
+def describe_target(name: str) -> str:
+    """Return how a sentence refers to the target with this name."""
+    return "the primary target" if name == PRIMARY else f"the target {name}"
+
+
 def find_target_conflicts(
     primary: Target | None, copy: CopySpec | None, secondaries: Sequence[SecondaryTarget]
 ) -> Iterator[tuple[str, str]]:

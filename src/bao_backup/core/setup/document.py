@@ -43,6 +43,11 @@ def production_document(
         if retention_of(backup):
             backup["prune"] = {**prune, "credentialsSecretRef": {"name": layout.STORE_PRUNE}}
     backup["target"] = target | {"encryption": {"recipients": list(recipients)}}
+    # The other targets must have the same recipients, and get them by default.
+    if secondaries := backup.get("secondaryTargets"):
+        backup["secondaryTargets"] = list(map(_without_recipients, secondaries))
+    if copy := backup.get("copy"):
+        backup["copy"] = _without_recipients(copy)
     backup.setdefault("scrub", _SCRUB)
     if can_drill:
         backup["restoreTest"] = {**drill, "identitySecretRef": {"name": layout.DRILL_IDENTITY}}
@@ -145,6 +150,10 @@ def cron_jobs(backup: Fields) -> dict[str, str]:
         "drill": backup.get("restoreTest", {}),
     }
     return {command: part["schedule"] for command, part in parts.items() if "schedule" in part}
+
+
+def _without_recipients(secondary: Fields) -> Fields:
+    return secondary | {"target": _without(secondary["target"], "encryption")}
 
 
 def _approle(secret: str) -> Fields:

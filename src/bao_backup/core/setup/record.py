@@ -9,10 +9,11 @@ from hashlib import sha256
 from typing import Literal, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.connection import ConnectionSpec
-from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.documents.secondary_targets import PRIMARY, describe_target
 from bao_backup.core.documents.target import Target
 from bao_backup.core.server.connection import parse_address
 from bao_backup.core.values import Value
@@ -71,10 +72,10 @@ def _describe_settings(settings: RecoverySettings) -> Iterator[tuple[str, str]]:
     yield from _describe_servers(settings.connection, settings.server_ca)
     for name, target in settings.targets.items():
         is_primary = name == PRIMARY
-        title = "the primary target" if is_primary else f"the target {name}"
+        title = describe_target(name)
         yield _digest("target", is_primary, target.canonical_place, target.region), title
+        store = replace(target, bucket="", path_prefix="").canonical_place
         for certificate in _certificates(settings.store_cas[name]):
-            store = target.endpoint.rstrip("/")
             yield _digest("store CA", is_primary, store, certificate), f"the CA of {title}"
     for name in settings.backup.fallback_names:
         yield _digest("fallback", settings.backup.for_target(name).target.canonical_place), "the fallbacks"

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from bao_backup.core import shell
 from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.secondary_targets import describe_target
 from bao_backup.core.products import VAULT
 from bao_backup.core.setup import layout
 from bao_backup.core.setup.logins import DEFAULT_ROLE_PREFIX
@@ -23,8 +24,9 @@ from bao_backup.core.setup.safe_stores import (
 _PAGE = Passage("""\
 # The safe of @cluster
 
-Last updated on @last_update. To recover, you also need the seal's keys, access to a target, and the programs
-`bao-backup` (see "Install bao-backup" in `APPENDIX.md`) and `@client`.
+Last updated on @last_update. **Keep this folder away from the backup host, the stores and the cluster:** it
+can decrypt every backup, and overwrite the cluster. To recover, you also need the seal's keys, access to a
+target, and the programs `@client` and `bao-backup` (see "Install bao-backup" in `APPENDIX.md`).
 
 @targets
 
@@ -180,10 +182,8 @@ the stores' access keys, including those of the user that deletes old backups.
 bao-backup init --production --safe . @init_options
 ```
 
-It creates a new login and a new private key for drills, keeps all earlier backups, and does not change the
-safe.@signing_note
-Follow the steps that it prints. Revoke the lost host's secret ID before "Afterwards", while you are still
-logged in.
+It creates a new login and a new private key for drills, and keeps all earlier backups. Follow the steps that
+it prints. Revoke the lost host's secret ID before "Afterwards", while you are still logged in.@signing_note
 
 ## Afterwards
 
@@ -198,8 +198,7 @@ fi
 ```
 
 Close this shell. If you logged in on a machine that is not yours, delete `~/.vault-token`. Remove this folder
-from the machine, once you know that you have another copy of it. **Keep the safe away from the backup host,
-the stores and the cluster:** it can decrypt every backup, and overwrite the cluster.
+from the machine, once you know that you have another copy of it.
 
 ## Test the safe
 
@@ -240,7 +239,8 @@ _TRUST_NOTE = """
 `latest` is the newest backup that a trusted key signed. If a command skips a newer backup, or fails with
 `BackupNotTrusted`, first read "A backup is not trusted" in `APPENDIX.md`.
 """
-_SIGNING_NOTE = """ Before the first backup, follow "A signing key for a new host" in `APPENDIX.md`."""
+_SIGNING_NOTE = """
+Before the first backup, follow "A signing key for a new host" in `APPENDIX.md`."""
 _FOR_OPENBAO = {
     "client": "bao",
     "prefix": "BAO",
@@ -329,7 +329,9 @@ def _optional_passages(site: Site) -> dict[str, str]:
 
 
 def _ca_row(store: SiteTarget) -> str:
-    return f"| the target {store.name} | `{layout.store_ca_file(store.name)}` | `{export_ca(store)}` |\n"
+    return (
+        f"| {describe_target(store.name)} | `{layout.store_ca_file(store.name)}` | `{export_ca(store)}` |\n"
+    )
 
 
 def _variables(site: Site, prefix: str) -> list[str]:

@@ -50,11 +50,13 @@ the section for your case, such as "A lost cluster". When the cluster is running
 @secondaries
 ## Refill the primary target
 
-1. @recreate To use another location, change `target` in the host's document or, if the host is lost, in
-   this folder's `clusters.yaml`. Update the safe afterwards.
+1. @recreate
+   To use another location, change `target` in the host's `clusters.yaml`, or in this folder's if the host is
+   lost. Then update the safe after step 3.
 2. If the host is lost, @{unset}follow "A lost host".
    Come back here before you start the service. Otherwise, run the host's `store-permissions.sh` again.
-3. On the host, copy the backups back from a target that you trust, since they can become `latest`:
+3. On the host, copy the backups back from a target that you trust, since they can become `latest`.
+   On a new host, the command warns that the new drill key cannot decrypt them. This folder's key can.
 
 ```sh
 @commands

@@ -21,7 +21,7 @@ _FIELD_COMMENTS = {
     "        recipients": "Public keys, the safe's first. Without their identities, no backup opens.",
     "    retention": "Keep one backup for each of this many days, weeks and months. The others are deleted.",
     "      keepBefore": "Every backup from before this time stays. Remove the line to thin those out, too.",
-    "    secondaryTargets": "Each gets a copy of every backup, and keeps them all unless it has a retention.",
+    "    secondaryTargets": "Each gets a copy of every backup, and by default keeps them all.",
     "    prune": "A separate run deletes old backups, so the backups' keys need no permission to delete.",
     "    scrub": "Reads stored backups back, and verifies them.",
     "    restoreTest": "A drill: loads the newest backup into a scratch server without a network.",

@@ -112,10 +112,10 @@ def _settings_of_safe(safe: Path) -> RecoverySettings:
     targets, store_cas = {}, {}
     documents = {PRIMARY: for_hosts}  # a safe that was made by hand has no other
     for target_name in require_backup(for_hosts).target_names:
-        with suppress(ConfigurationError, ValueError):
-            (documents[target_name],) = read_clusters(
-                safe / layout.restore_document_name(target_name)
-            ).values()
+        file = safe / layout.restore_document_name(target_name)
+        with suppress(ConfigurationError):  # the record then lacks that target, and an update writes the file
+            for document in read_clusters(file).values():
+                documents[target_name] = document
     for target_name, document in documents.items():
         targets[target_name] = require_backup(document).target
         store_cas[target_name] = _read_optional_ca(safe / layout.store_ca_file(target_name))

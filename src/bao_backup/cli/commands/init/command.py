@@ -47,6 +47,7 @@ from bao_backup.core.setup.document import new_document, sparing_earlier_backups
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.executor.setup.document_text import format_document
 from bao_backup.executor.setup.finished import is_finished
+from bao_backup.executor.setup.record import record_file
 from bao_backup.host.paths import exists
 from bao_backup.terminal.confirm import is_terminal
 from bao_backup.terminal.output import print_message, write_data
@@ -226,6 +227,7 @@ def init_command(  # noqa: PLR0913 - one for each option
         files.add(secrets / ".gitignore", "*\n")
     files.add(file, text, 0o644)
     files.write()
+    record_file(file).unlink(missing_ok=True)  # it belonged to an earlier document, and this one has no safe
     write_data(str(file))
     if method is AuthMethod.TOKEN:
         token_file = secrets / auth.secret / "token"

@@ -24,6 +24,7 @@ from bao_backup.executor.setup.run import Offsite
 from bao_backup.executor.setup.safe import check_offsite_backups, overlap
 from bao_backup.executor.setup.store import ExistingBackups
 from bao_backup.host.paths import exists
+from bao_backup.terminal.output import print_message
 
 _QUESTION = "Offsite target, which keeps a copy of every backup, as a URL or a folder (Enter to skip)"
 ADD_LATER_HINT = 'to add a target to an existing set-up, follow "Several targets" in the manual'
@@ -42,6 +43,7 @@ def ask_offsite(
 
     def validate(answer: str) -> str:
         target = parse(answer)
+        print_message(f"Testing the offsite target, {format_target_url(target)}")
         store.ask(target, name, may_create=True)
         check_offsite_backups(store.existing, cluster_id)
         return f"the offsite target is {format_target_url(target)}"

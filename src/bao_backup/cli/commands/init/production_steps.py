@@ -15,6 +15,7 @@ from bao_backup.core.storage.settings import USER_LOGIN_VARIABLE
 from bao_backup.executor.setup.host import find_other_service, is_shared_with_service, own_parts
 from bao_backup.executor.setup.record import find_outdated_safes, record_file
 from bao_backup.executor.setup.run import Plan
+from bao_backup.host.paths import exists
 from bao_backup.terminal.output import print_message
 
 _ADD_USER = f"useradd --system --home-dir /var/lib/bao-backup --shell /usr/sbin/nologin {SERVICE_USER}"
@@ -91,6 +92,8 @@ def _secrets_step(plan: Plan, missing: list[str]) -> tuple[str, ...]:
         f" {plan.answers.layout.secrets}, with a file for each key, and the same group and permissions as the"
         " other Secrets."
     )
+    if exists(cas := plan.answers.layout.safe / layout.SAFE_TARGET_CAS):
+        step += f" If a target has a CA in {cas}, copy it into its Secret as {layout.CA_KEY}."
     signing = plan.document["spec"]["backup"].get("signing")
     if signing and (name := signing["secretRef"].get("name")) in missing:
         step += f" The Secret {name} holds the signing key: follow {_SIGNING_KEY_SECTION}."
