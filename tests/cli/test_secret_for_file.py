@@ -123,13 +123,20 @@ ARGUMENTS = {
 }
 
 
-OF_PRODUCTION = {"--credentials", "--prune-credentials", "--store-ca", "--notify-file"}
+OF_PRODUCTION = {
+    "--credentials",
+    "--prune-credentials",
+    "--offsite-credentials",
+    "--store-ca",
+    "--notify-file",
+}
 
 
 def production_words(flag, world, server):
     """Return the arguments with which `init --production` gets as far as reading this option's file."""
     Path("store.env").write_text("AWS_ACCESS_KEY_ID=a\nAWS_SECRET_ACCESS_KEY=b\n")
-    target = world.target.as_uri() if flag == "--notify-file" else f"s3://bucket?endpoint=http://{DEAD}"
+    is_read_later = flag in {"--offsite-credentials", "--notify-file"}
+    target = world.target.as_uri() if is_read_later else f"s3://bucket?endpoint=http://{DEAD}"
     words = ["init", "--production", "--non-interactive", "--file", "new.yaml", "--safe", "safe"]
     words += ["--target", target, "--address", server.address, "--token-file", "secrets/token/token"]
     return words + ["--credentials", "store.env"] * (flag != "--credentials")

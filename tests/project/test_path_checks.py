@@ -30,7 +30,6 @@ EXEMPT = {
         "adapters/kubernetes/api/kubeconfigs.py:_read_file",
         "adapters/openbao/connection.py:_load_ca_context",
         "adapters/openbao/connection.py:tls_context",
-        "cli/commands/init/production_messages.py:_changes",
         "cli/commands/init/safe_update.py:_changes",
     ),
     "no is the cautious answer": (
@@ -62,6 +61,7 @@ EXEMPT = {
         "adapters/storage/credentials/user_login.py:login_file_exists",
         "executor/setup/finished.py:is_taken_on_host",
         "executor/setup/host.py:own_command",
+        "executor/setup/record.py:find_outdated_safes",
         "executor/setup/variables.py:find_ca_variables",
     ),
     "leftovers that cannot be reached must not stop the work": (

@@ -73,6 +73,7 @@ def test_the_readme_commands_of_an_old_safe_recover_a_lost_cluster_and_a_lost_ho
     old, new = (
         yaml.safe_load((each / "clusters.yaml").read_text())["spec"]["backup"] for each in (safe, host)
     )
+    assert new["retention"].pop("keepBefore") > old["retention"].pop("keepBefore", "")
     assert new["retention"] == old["retention"]
     assert new["target"]["encryption"]["recipients"][0] == old["target"]["encryption"]["recipients"][0]
     receiver = "secrets/bao-backup-notify/ops"

@@ -178,6 +178,7 @@ def set_up(reader, hook):
         *reader.keys("backup"),
         ("File with the store's CA", "/config/ca.crt"),
         *reader.keys("prune"),
+        ("Offsite target", ""),
         ("Ping URL", ""),
         ("URL to notify", hook.address),
         ("Continue?", "y"),

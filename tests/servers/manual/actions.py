@@ -9,7 +9,8 @@ import yaml
 from tests.servers.manual import grants
 from tests.servers.manual.document import with_fragment
 from tests.servers.manual.output import commands_in
-from tests.servers.manual.pages import CRONTAB, PYTHON, SHELL, YAML
+from tests.servers.manual.pages import CRONTAB, PYTHON, SHELL, YAML, steps_of
+from tests.servers.manual.route import how_to
 
 _BACKUP_ID = re.compile(r"\b[0-9a-f]{8}\b")
 #: These warnings are expected, because the systemd service cannot see a test's temporary folder, or a
@@ -94,6 +95,14 @@ def edit_document(reader, text, _shown):
     """Merge the step's YAML into `clusters.yaml`."""
     grants.install(reader, with_fragment(reader.site.read_document(), yaml.safe_load(text)))
     return ""
+
+
+def update_the_safe(reader):
+    """Run the first command of "Keep it working" as the administrator."""
+    site = reader.site
+    update = site.fill_in(steps_of(how_to("keep-it-working"))[0].text)
+    token = site.write("../admin.token", site.cluster.root_token)
+    reader.run(f"{update} --token-file {token}", "warning: the document also needs the Secret ...")
 
 
 def run_python(reader, text, shown):

@@ -6,11 +6,12 @@ from tests.servers.manual.cues.start import CONFIRMATION
 from tests.servers.manual.site import CLUSTER
 
 STANDBYS = "warning: afterwards the standbys ... need a restart"
-#: The plan of every restore on several nodes has these warnings, and the safe's page announces them.
+#: The warnings that the safe's page announces. The plan of every restore on several nodes has one.
 ANNOUNCED = {
     "Test the safe": STANDBYS,
     "A roll-back": STANDBYS,
     "A lost cluster": "warning: the backup's cluster had ... an old server that still runs",
+    "Refill the primary target": "warning: age1... cannot decrypt ... Keep the earlier identities",
 }
 
 
@@ -28,10 +29,10 @@ class SafePage:
             CONFIRMATION: CLUSTER,
         }
 
-    def paste(self, heading):
-        """Paste a section's blocks, and return their output."""
+    def paste(self, heading, only=None):
+        """Paste a section's blocks, or `only` that many, and return their output."""
         self._reader.go_to(f"the safe: {heading}")
-        blocks = [block for block in self._blocks if block.heading == heading]
+        blocks = [block for block in self._blocks if block.heading == heading][:only]
         assert blocks, heading
         self.not_pasted.discard(heading)
         if heading == "A lost host":

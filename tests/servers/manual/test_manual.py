@@ -4,7 +4,7 @@ import json
 
 import pytest
 from tests.servers.manual import disaster
-from tests.servers.manual.actions import edit_document, follow, paste_command
+from tests.servers.manual.actions import edit_document, follow, paste_command, update_the_safe
 from tests.servers.manual.document import store_secrets
 from tests.servers.manual.pages import YAML, steps_of
 from tests.servers.manual.route import how_to, is_left_out, production_steps, steps_in_order
@@ -56,6 +56,7 @@ def test_a_site_set_up_by_the_manual_restores_a_lost_cluster_and_keeps_good_back
     reader.back_up()
     second_target = next(step for step in steps_of(how_to("targets")) if step.language == YAML)
     edit_document(reader, site.fill_in(second_target.text), "")
+    update_the_safe(reader)
     paste_command(reader, "bao-backup serve")
     disaster.await_scheduled_backup(reader)
     reader.interrupt("serve")

@@ -73,11 +73,12 @@ def test_the_safes_instructions_recover_a_lost_three_node_cluster_and_its_host(r
     follow(reader, undo_a_mistake(reader, page, "A lost secret"))
     page.paste("Afterwards")
     assert is_valid(site, site.cluster.root_token), "this shell made no token, so its login must stay"
-    assert page.not_pasted == {"Install bao-backup"}  # it would change this machine
+    assert page.not_pasted == set()
     replace_the_host_by_the_manual(reader)
     assert set(wanted) <= set(site.backups())
 
-    # Once there are `minKeep` newer backups, only its pin protects the backup of the roll-back.
+    # With `minKeep` newer backups, and no `keepBefore`, only its pin protects the roll-back's backup.
+    site.document.write_text(re.sub(r".*keepBefore: .*\n", "", site.document.read_text()))
     for _ in range(4):
         reader.back_up()
     paste_command(reader, f"bao-backup prune --config {site.document}")

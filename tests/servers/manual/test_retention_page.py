@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 from tests.servers.manual import grants
-from tests.servers.manual.actions import edit_document, follow
+from tests.servers.manual.actions import edit_document, follow, update_the_safe
 from tests.servers.manual.pages import YAML, steps_of
 from tests.servers.manual.route import how_to, production_steps
 from tests.servers.manual.site import BUCKET, SECOND_BUCKET
@@ -29,6 +29,7 @@ def site(reader):
     reader.export(BAO_BACKUP_CONFIG=site.document, SSL_CERT_FILE=site.minio.ca_file)
     second_target = next(step for step in steps_of(how_to("targets")) if step.language == YAML)
     edit_document(reader, site.fill_in(second_target.text), "")
+    update_the_safe(reader)
     (first,) = site.backups()
     site.examples["backups/default/vault"] = f"{BUCKET}/{first.rpartition('/')[0]}"
     site.examples["new-bucket/default/vault"] = f"{NEW_BUCKET}/{first.rpartition('/')[0]}"
@@ -69,6 +70,7 @@ def test_a_move_to_a_new_bucket_keeps_backups_pins_and_the_history(reader, site)
     site.document.write_text(site.document.read_text().replace(f"bucket: {BUCKET}", f"bucket: {NEW_BUCKET}"))
     for role in ("backup", "prune"):
         grants.follow_policy(reader, f"bao-backup policy store --for {role}")
+    update_the_safe(reader)
 
     assert read_report(reader) == before
     for command in checks:

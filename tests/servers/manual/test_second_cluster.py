@@ -78,6 +78,7 @@ def set_up_staging(reader, staging, pings):
         "secret key: ": pruner["secretAccessKey"],
         "Target, as": f"s3://{BUCKET}?endpoint={site.minio.url}&pathStyle=true",
         "File with the store's CA": site.minio.ca_file,
+        "Offsite target": "",
         "Ping URL": pings.address,
         "URL to notify": site.hook.address,
     }

@@ -20,6 +20,7 @@ class Host:
         self.cluster = cluster
         self.folder, self.safe, self.target = folder / name, folder / "my safe", folder / "target"
         self.document = self.folder / "clusters.yaml"
+        self.record = self.folder / "clusters.yaml.safe-record"
         self.prefix = f"r{uuid.uuid5(uuid.NAMESPACE_URL, str(folder)).hex[:8]}"
         self.variables = plain_environment(
             BAO_ADDR=cluster.leader().url,
@@ -46,11 +47,11 @@ class Host:
             assert secret not in done.stdout + done.stderr
         return done
 
-    def run(self, *arguments, config=None):
+    def run(self, *arguments, config=None, code=0):
         """Run another command, without the administrator's variables."""
         command = [sys.executable, "-m", "bao_backup", *arguments, "--config", config or self.document]
         done = forks.run(command, env=plain_environment())
-        assert done.returncode == 0, done.stdout + done.stderr
+        assert done.returncode == code, done.stdout + done.stderr
         return done
 
     @property

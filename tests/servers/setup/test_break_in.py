@@ -110,7 +110,7 @@ def test_the_updated_safe_refuses_backups_not_signed_with_a_key_that_the_host_tr
     test = of_safe(site, "Test the safe")
     roll_back, _check = section(site.safe / "README.md", "A roll-back")
     paste(shell, f"BACKUP={unsigned}\n{test}", failed="6:bao-backup")
-    paste(shell, of_safe(site, "A backup is not trusted"))
+    paste(shell, section(site.safe / "APPENDIX.md", "A backup is not trusted")[0])
     printed = paste(shell, roll_back.replace('"$BACKUP"', "--from unsigned.snap"), CONFIRMATION)
     download, undo = re.findall(r"^To undo .*?: (bao-backup .*)$", printed, re.MULTILINE)
     assert download.endswith(".snap"), "the decrypted file must not look encrypted"

@@ -202,6 +202,8 @@ def test_interactive_init_asks_again_after_invalid_answers_and_waits_for_confirm
             maker[1],
             ("old backups: ", "init-pruner"),
             ("secret key: ", "secret-of-init-pruner"),
+            ("to skip): ", "ftp://far"),
+            ("to skip): ", ""),
             ("to skip): ", ""),
             ("to skip): ", "no URL"),
             ("to skip): ", hook.address),

@@ -61,7 +61,7 @@ def test_init_replaces_a_load_balancers_address_with_the_nodes_and_reports_it(
 
 
 def test_init_spares_earlier_backups_if_new_store_users_cannot_list_them_yet(host, minio, bucket, tmp_path):
-    """A new host takes the time from the safe. `check` finds another cluster before the service starts."""
+    """A new host spares the later ones, too. `check` finds another cluster before the service starts."""
     users = []
     for option, user in (("--credentials", "preview-maker"), ("--prune-credentials", "preview-pruner")):
         minio.add_user(user, "a-password", ["s3:GetObject"], ["none"])
@@ -78,7 +78,7 @@ def test_init_spares_earlier_backups_if_new_store_users_cannot_list_them_yet(hos
     time.sleep(1)
     new = Host(tmp_path, host.cluster, "new")
     new.init(*options)
-    assert new.spec["backup"]["retention"] == retention
+    assert new.spec["backup"]["retention"]["keepBefore"] > retention["keepBefore"]
     other = Host(tmp_path / "accepting", host.cluster)
     other.init(*options, "--accept-existing-backups")
     assert "keepBefore" in other.spec["backup"]["retention"]
@@ -89,22 +89,19 @@ def test_init_spares_earlier_backups_if_new_store_users_cannot_list_them_yet(hos
     assert "Warning" not in host.run("check").stdout
 
 
-def test_a_new_host_is_told_to_preview_the_retention_that_it_takes_from_the_safe(host, tmp_path):
-    """`init --production` prints a `prune --dry-run`, except if the target is empty.
-
-    The lost host kept more backups than its stale safe says, so the preview shows a backup to drop.
-    """
-    assert "--dry-run" not in host.init("--min-keep", "1").stderr
+def test_a_new_host_deletes_no_earlier_backup_by_the_retention_that_it_takes_from_the_safe(host, tmp_path):
+    """The lost host kept more backups than its outdated safe says."""
+    host.init("--min-keep", "1")
     assert "keepBefore" not in host.spec["backup"]["retention"]
+    host.document.write_text(host.document.read_text().replace("minKeep: 1", "minKeep: 9"))
     for _ in range(3):
-        host.document.write_text(host.document.read_text().replace("minKeep: 1", "minKeep: 9"))
         host.run("backup")
+    time.sleep(1)  # `keepBefore` has whole seconds
     new = Host(tmp_path, host.cluster, "new")
-    stderr = new.init().stderr
-    assert "The safe's retention" in stderr
-    (command,) = re.findall(r"bao-backup (prune .*--dry-run)", stderr)
-    assert re.search(r"^drop ", new.run(*command.split()).stdout, re.MULTILINE)
-    assert len(list(host.target.rglob("*.snap.age"))) == 3
+    assert "--dry-run" not in new.init().stderr
+    for command in ("backup", "prune"):
+        new.run(command)
+    assert len(list(host.target.rglob("*.snap.age"))) == 4
 
 
 @needs_root

@@ -46,18 +46,13 @@ def test_a_new_host_continues_the_backups_with_the_safes_identity_and_retention(
     assert len(list(host.target.glob("team/prod/*.snap.age"))) == 2
 
 
-def test_the_commands_that_init_lists_for_a_new_host_before_its_first_backup_exit_0(
-    new, tmp_path, server_binary
-):
-    """`check` could fail here, since no backup is encrypted to the new drill identity yet."""
+def test_init_lists_no_check_or_prune_for_a_new_host_before_its_first_backup(new, tmp_path, server_binary):
+    """`check` would fail here, since no backup is encrypted to the new drill identity yet."""
     (tmp_path / "bao").symlink_to(server_binary)
     new.variables["PATH"] = str(tmp_path)
     before_the_backup = new.init().stderr.partition("bao-backup trigger")[0]
-    commands = re.findall(r"(?m)^  bao-backup (\w+) --config \S+(.*)$", before_the_backup)
-    assert commands
     assert "restoreTest" in new.spec["backup"]
-    for command, options in commands:
-        new.run(command, *options.split())
+    assert re.findall(r"(?m)^  bao-backup .*", before_the_backup) == []
 
 
 def paste_as(host, folder, server_binary, command):
@@ -182,6 +177,22 @@ def test_a_secret_that_the_new_host_has_or_no_longer_needs_is_not_named(new):
     (new.folder / "secrets/has-keys/accessKeyId").write_text("id")
     step = first_step(new.init().stderr).replace(str(new.folder), "")
     assert re.findall(r"\w+-keys|extra|manual", step) == ["lacks-keys"]
+
+
+def test_secondary_targets_that_name_the_lost_hosts_recipients_get_the_new_hosts(host, new, tmp_path):
+    def folder(name):
+        (tmp_path / name).mkdir()
+        return {
+            "provider": "file",
+            "path": str(tmp_path / name),
+            "encryption": {"recipients": host.recipients},
+        }
+
+    copy = {"schedule": "@daily", "target": folder("copies")}
+    add_to_safe(new, secondaryTargets=[{"name": "far", "target": folder("far")}], copy=copy)
+    assert "--update-safe" in new.init().stderr, "the safe has no documents for these targets"
+    new.run("backup")
+    assert len(list((tmp_path / "far").rglob("*.snap.age"))) == 2
 
 
 def test_an_empty_name_is_no_secret_and_does_not_give_the_service_a_neighbours_file(new):

@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import re
 import shutil
 import sys
 import time
@@ -38,11 +39,15 @@ def arguments(host):
 
 
 def update(host, *options, code=0):
-    """Run an update. Assert that it changes neither the host nor the identity, and prints no secret."""
-    before = contents(host.folder), (host.safe / "identity.txt").read_bytes()
+    """Run an update. Assert that it keeps the identity and the host's other files, and prints no secret."""
+
+    def kept():
+        return contents(host.folder) | {host.record: None}, (host.safe / "identity.txt").read_bytes()
+
+    before = kept()
     done = forks.run([sys.executable, "-m", "bao_backup", *arguments(host), *options], env=host.variables)
     assert done.returncode == code, done.stderr
-    assert (contents(host.folder), (host.safe / "identity.txt").read_bytes()) == before
+    assert kept() == before
     for secret in (host.cluster.root_token, "AGE-SECRET-KEY", SECRET):
         assert secret not in done.stdout + done.stderr
     return done
@@ -319,4 +324,33 @@ def test_the_safe_works_without_the_keys_of_a_fallback(site):
     (backup,) = site.target.rglob("*.snap.age")
     assert "far-keys" in try_the_safe(site).stderr
     site.run("list", config=site.safe / "restore.yaml")
-    restore_from_the_safe(site, str(backup.relative_to(site.target)))
+    printed = restore_from_the_safe(site, str(backup.relative_to(site.target))).stderr
+    assert not re.search("fallback|far-keys", printed.replace(str(site.folder.parent), "")), printed
+
+
+def test_only_an_update_that_changes_something_changes_the_date_on_the_page(site):
+    today = (site.safe / "last-update").read_text().strip()
+    for file in (site.safe / "last-update", site.safe / "README.md"):
+        file.write_text(file.read_text().replace(today, "2020-02-02"))
+    assert update(site).stdout == ""
+    edit(site, lambda spec: spec["backup"].update(schedule="@hourly"))
+    update(site)
+    assert "2020-02-02" not in (site.safe / "README.md").read_text()
+
+
+def test_a_secondary_targets_files_stay_while_its_secret_is_missing_and_go_with_the_target(site, authority):
+    far = {"bucket": "b", "endpoint": "https://127.0.0.1:9", "credentialsSecretRef": {"name": "far-keys"}}
+    edit(site, lambda spec: spec["backup"].update(secondaryTargets=[{"name": "far", "target": far}]))
+    secret = site.folder / "secrets/far-keys"
+    secret.mkdir()
+    files = {"accessKeyId": "id", "secretAccessKey": SECRET, "caCert": authority.ca_file.read_text()}
+    for name, text in files.items():
+        (secret / name).write_text(text)
+    update(site)
+    own = [site.safe / name for name in ("restore-far.yaml", "secrets/target-cas/far.crt")]
+    assert own[1].read_text() == files["caCert"]
+    shutil.rmtree(secret)
+    assert update(site).stdout == ""
+    edit(site, lambda spec: spec["backup"].pop("secondaryTargets"))
+    update(site)
+    assert [file.exists() for file in own] == [False, False]

@@ -41,6 +41,7 @@ def an_administrator(reader):
         "Name of the cluster": "",
         "Target, as": f"s3://{BUCKET}?endpoint={site.minio.url}&pathStyle=true",
         "File with the store's CA": site.minio.ca_file,
+        "Offsite target": "",
         "Ping URL": site.pings.address,
         "URL to notify": site.hook.address,
     }
