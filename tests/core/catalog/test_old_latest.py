@@ -5,7 +5,6 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from bao_backup.core.catalog.old_latest import old_latest_warnings
-from bao_backup.core.schedule.cron import Schedule
 
 TAKEN = datetime(2027, 1, 1, 2, tzinfo=UTC)
 
@@ -24,5 +23,5 @@ TAKEN = datetime(2027, 1, 1, 2, tzinfo=UTC)
     ],
 )
 def test_a_warning_needs_more_than_three_days_and_more_than_three_slots(schedule, hours, warns):
-    parsed = schedule and Schedule.parse(schedule)
-    assert bool(old_latest_warnings(TAKEN, parsed, TAKEN + timedelta(hours=hours))) == warns
+    in_utc = schedule and (schedule, "UTC")
+    assert bool(old_latest_warnings(TAKEN, in_utc, TAKEN + timedelta(hours=hours))) == warns

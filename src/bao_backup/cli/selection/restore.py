@@ -33,6 +33,7 @@ from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.backup_url import matches_target, other_store_error
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url, parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -51,7 +52,6 @@ from bao_backup.core.restore.settings import (
 )
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_for_target
-from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.connection import parse_address
@@ -338,12 +338,12 @@ def _settings_with_document(source: ClusterSelection, config: Path, choice: Rest
     return _with_stored_file(settings, primary_location, *(other.location for other in others))
 
 
-def _arrival_schedule(document: OpenBaoCluster, target_name: str | None) -> Schedule:
-    """Return the schedule on which backups arrive in the named target, or in the primary one."""
+def _arrival_schedule(document: OpenBaoCluster, target_name: str | None) -> tuple[str, str] | None:
+    """Return the schedule on which backups arrive in the named or the primary target, and its time zone."""
     backup = document.spec.backup
-    if backup is None or target_name is None:
-        return document.schedule
-    return Schedule.parse(backup.arrival_schedule(target_name, datetime.now(UTC)), backup.time_zone)
+    if backup is None:
+        return None
+    return backup.arrival_schedule(target_name or PRIMARY, datetime.now(UTC)), backup.time_zone
 
 
 def load_server_access(source: ClusterSelection, config: Path, choice: RestoreChoice) -> ServerAccess:

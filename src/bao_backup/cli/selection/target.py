@@ -34,7 +34,6 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
 from bao_backup.core.formatting import format_names
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.storage.objects import Stored
 from bao_backup.executor.targets.enclosing import find_enclosing_target, infer_original_target
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
@@ -216,7 +215,7 @@ def find_copies(
     selected, copies = _search_targets(source, key, context)
     # A secondary target's own schedule may explain an old copy.
     if key == LATEST and selected.spec and not source.target_name:
-        schedule = Schedule.parse(selected.spec.schedule, selected.spec.time_zone)
+        schedule = (selected.spec.schedule, selected.spec.time_zone)
         print_warnings(old_latest_warnings(copies.current.backup.taken, schedule, context.clock.now()))
     return selected, copies
 

@@ -10,7 +10,6 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.snapshot.inventory_diff import DEFAULT_DROP_PERCENT
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.core.values import Moment, Value
@@ -128,8 +127,8 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     identities: tuple[str, ...] = ()
     #: With any key here, only a backup that one of them signed is restored.
     trusted_keys: tuple[TrustedKey, ...] = ()
-    #: When backups arrive in the source, to warn of an old `latest`. Command line only.
-    schedule: Schedule | None = None
+    #: The source's schedule and its time zone, to warn of an old `latest`. Command line only.
+    schedule: tuple[str, str] | None = None
     deadline_seconds: float = DEFAULT_DEADLINE
 
     @property

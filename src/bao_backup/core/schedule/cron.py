@@ -61,7 +61,7 @@ _EXPECTED_ONE_DAY = "expected * in one day field if the other has a step like */
 _AVERAGED_INTERVALS = 120
 
 
-class Schedule(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class Schedule(Value, frozen=True, kw_only=True):
     """A valid schedule. Create it with `parse`."""
 
     #: The five cron fields. Empty with `every_seconds`.
