@@ -108,12 +108,13 @@ def test_every_option_that_a_message_names_exists():
 def test_no_message_cites_a_page_of_the_manual():
     """The wheel and the image have no docs folder.
 
-    The safe's README.md is exempt, as the program writes it.
+    The safe's two pages may name each other, as the program writes them.
     """
-    texts = (
-        text for text in source_texts() if (text.file, text.text) != ("core/setup/layout.py", "README.md")
-    )
-    assert [str(text) for text in texts if re.search(r"\bdocs/|\w\.md\b", text.text)] == []
+    cited = [
+        (text.file, page) for text in source_texts() for page in re.findall(r"\bdocs/|\w+\.md\b", text.text)
+    ]
+    assert {page for file, page in cited if file.startswith("core/setup/")} == {"README.md", "APPENDIX.md"}
+    assert [(file, page) for file, page in cited if not file.startswith("core/setup/")] == []
 
 
 @pytest.mark.parametrize(
