@@ -14,10 +14,13 @@ import yaml
 from tests.core.snapshot.archives import prove
 from tests.harness.process import SLOWER
 
+from bao_backup.adapters.storage.file.store import FolderStore
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
+from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import backup_key, receipt_key, short_id
 from bao_backup.core.catalog.receipt import Receipt, Verification, build_cluster_identity, encode_receipt
 from bao_backup.core.snapshot.writer import build_archive
+from bao_backup.flows.attestations.history import collect_history_entry, write_history_entries
 
 #: How long a process may take, in seconds.
 TIMEOUT = 60 * SLOWER
@@ -111,6 +114,14 @@ class World:
         if proven:
             place.with_name(f"{place.name}.json").write_bytes(receipt_of(key, body, taken))
         return key
+
+    def prune(self, keep: int) -> None:
+        """Move all but the newest backups into the history. `prune` refuses to under a simulated clock."""
+        store = FolderStore(str(self.target))
+        for backup in build_catalog(store.list("default/prod"), "default/prod")[keep:]:
+            write_history_entries(store, [collect_history_entry(store, backup)[0]], datetime.now(UTC), 400)
+            for file in self.target.glob(f"{backup.key}*"):
+                file.unlink()
 
     def files(self) -> set[str]:
         """Return the keys of all files in the target, except the history."""

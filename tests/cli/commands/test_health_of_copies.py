@@ -320,3 +320,33 @@ def test_the_finding_for_a_lost_copy_names_its_target_and_the_remedy_clears_it(s
     assert finding["message"].startswith("in the target second, ")
     assert site.command(*finding["remedy"].rpartition("bao-backup ")[2].split(), "--yes").code == 0
     assert site.findings() == set()
+
+
+@pytest.fixture
+def weekly(site):
+    """A Thursday on which retention has deleted the originals of Sunday's copies."""
+    site.configure(schedule="0 5 * * 0")
+    site.back_up(0, copy_after=3.1)
+    for day in range(1, 8):
+        site.back_up(day, copy_after=3.1 if day == 7 else None)
+    for day in range(8, 12):
+        site.back_up(day)
+    site.at(11, 1)
+    site.world.prune(keep=3)
+    assert site.findings() == set()
+    return site
+
+
+@pytest.mark.parametrize(
+    ("days", "code"), [(None, "CopyOverdue"), (range(8), "CopyOverdue"), (range(1, 8), "ScrubFailed")]
+)
+def test_emptied_or_truncated_copies_are_reported_after_their_originals_are_pruned(weekly, days, code):
+    if days is None:
+        empty(weekly)
+    for day in days or ():
+        times = weekly.copy_of(day).stat()
+        os.truncate(weekly.copy_of(day), 100)
+        os.utime(weekly.copy_of(day), (times.st_mtime, times.st_mtime))
+    assert weekly.findings() == {(code, "second")}
+    weekly.copy()
+    assert weekly.findings() == set()

@@ -3,7 +3,7 @@
 Start with `assess_targets`.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple, NoReturn
 
@@ -91,6 +91,12 @@ class ObservedTarget(NamedTuple):
     loss: str = ""
     #: Whether only signed backups count.
     signed: bool = False
+    #: Whether its history records a deletion.
+    pruned: bool = False
+    #: The ID of the document's servers, if it is known and backups here have it. `newest` is then theirs.
+    cluster_id: str = ""
+    #: The ID of another cluster whose backup is newer than `newest`.
+    neighbour: str = ""
 
 
 def assess_targets(
@@ -113,11 +119,14 @@ def assess_targets(
     """
     reachable = {name: listing for name, listing in listings.items() if isinstance(listing, ObservedTarget)}
     trusted, listing_error = _select_trusted(listings, spec)
-    newest_by_target = {
-        name: target.newest for name, target in reachable.items() if name in trusted and target.newest
+    # A backup that is known to be the cluster's own wins over a newer one, which may be a neighbour's.
+    freshness = {
+        name: (bool(target.cluster_id), target.newest.taken)
+        for name, target in trusted.items()
+        if target.newest
     }
-    freshest_name = max(newest_by_target, key=lambda name: newest_by_target[name].taken, default=PRIMARY)
-    newest = newest_by_target.get(freshest_name)
+    freshest_name = max(freshness, key=lambda name: freshness[name], default=PRIMARY)
+    newest = trusted[freshest_name].newest if freshness else None
     max_age = max_age or _configured_max_age(spec, newest, now)
 
     findings_by_target = {
@@ -133,11 +142,12 @@ def assess_targets(
 
     # Only the freshest trusted target decides whether a backup is overdue.
     findings = _with_code(findings_by_target[freshest_name], Code.BACKUP_OVERDUE)
+    if neighbour := reachable[freshest_name].neighbour:
+        findings = _with_remark(
+            findings, f"a newer backup there is another cluster's ({shell.quote(neighbour)})"
+        )
     if untrusted_newer and findings:
-        findings = [
-            replace(finding, message=f"{finding.message}; {untrusted_newer.description}")
-            for finding in findings
-        ]
+        findings = _with_remark(findings, untrusted_newer.description)
     elif untrusted_newer and listing_error is None:
         findings += _missing_from_primary_findings(untrusted_newer, trusted)
 
@@ -146,11 +156,10 @@ def assess_targets(
         originals = _backups_to_copy(name, target, trusted)
         overdue = overdue_copies(originals, target.backups, rules, max_age, now) if rules else []
 
-        storage_findings = _select_storage_findings(
-            findings_by_target[name], copies_only=name not in {PRIMARY, freshest_name}
-        )
+        copies_only = name not in {PRIMARY, freshest_name}
+        storage_findings = _select_storage_findings(findings_by_target[name], copies_only=copies_only)
         if not _with_code(storage_findings, Code.SCRUB_FAILED):
-            storage_findings += _damage_findings(target, overdue, rules, now)
+            storage_findings += _damage_findings(target, overdue, rules, now, copies_only=copies_only)
         findings += (_attribute_to_target(name, finding, spec) for finding in storage_findings)
 
         copies_every_backup = rules is not None and rules.copy_schedule is None
@@ -160,6 +169,11 @@ def assess_targets(
         elif copies_every_backup and lags_behind_primary:
             why = f"the target {name} has no good backup from the last {humanize_duration(max_age)}"
             findings.append(build_finding(Code.COPY_OVERDUE, now, why, subject=name))
+        elif copies_only and _has_lost_all_copies(target, reachable.values()):
+            why = f"the target {name} has no good backup"
+            findings.append(
+                build_finding(Code.COPY_OVERDUE, now, why, remedy=_copy_remedy(name), subject=name)
+            )
 
     findings += _hold_findings(reachable)
     findings += _failing_target_findings(listings, freshest_name, newest, now)
@@ -188,6 +202,18 @@ def _select_trusted(
 def _with_code(findings: Sequence[Finding], code: Code) -> list[Finding]:
     """Return the findings that have this code."""
     return [finding for finding in findings if finding.code is code]
+
+
+def _with_remark(findings: Sequence[Finding], remark: str) -> list[Finding]:
+    return [replace(finding, message=f"{finding.message}; {remark}") for finding in findings]
+
+
+def _has_lost_all_copies(target: ObservedTarget, all_targets: Iterable[ObservedTarget]) -> bool:
+    """Whether a secondary target has no good backup, and is not known to be waiting for its first copy.
+
+    Retention may have deleted the originals whose copies would be overdue.
+    """
+    return target.newest is None and (bool(target.backups) or any(other.pruned for other in all_targets))
 
 
 def _select_storage_findings(findings: Sequence[Finding], *, copies_only: bool) -> list[Finding]:
@@ -328,11 +354,17 @@ def _hold_findings(targets: Mapping[str, ObservedTarget]) -> Iterator[Finding]:
 
 
 def _damage_findings(
-    target: ObservedTarget, overdue: Sequence[OverdueCopy], rules: CopyRules | None, now: datetime
+    target: ObservedTarget,
+    overdue: Sequence[OverdueCopy],
+    rules: CopyRules | None,
+    now: datetime,
+    *,
+    copies_only: bool,
 ) -> Iterator[Finding]:
     """Yield a finding if a target has damaged or lost backups, or else backups of the wrong size.
 
-    Damaged or lost backups that an overdue copy will replace are not counted.
+    Damaged or lost backups that an overdue copy will replace are not counted. With `copies_only`, the
+    rejected backups after the newest good one are reported, too, since no `BackupOverdue` names them.
     """
     overdue_keys = {plain_key(copy.backup.key) for copy in overdue}
     window = rules.window if rules else None
@@ -348,6 +380,8 @@ def _damage_findings(
         yield build_finding(Code.SCRUB_FAILED, broken[0].taken, why, remedy=damage_remedy(why))
     elif target.wrong_sizes:
         yield build_finding(Code.SCRUB_FAILED, now, target.wrong_sizes[0], remedy=_VERIFY_REMEDY)
+    elif copies_only and target.newest and target.rejections:
+        yield build_finding(Code.SCRUB_FAILED, now, target.rejections[0], remedy=_VERIFY_REMEDY)
 
 
 def _copy_overdue_finding(name: str, overdue: Sequence[OverdueCopy]) -> Finding:
@@ -355,9 +389,11 @@ def _copy_overdue_finding(name: str, overdue: Sequence[OverdueCopy]) -> Finding:
     detail = names[0] if len(names) == 1 else f"the newest is {names[0]}"
     why = f"the target {name} has no good copy of {format_count(len(names), 'backup')}: {detail}"
     since = min(copy.since for copy in overdue)
-    command = f"bao-backup copy --into {shell.quote(name)}"
-    remedy = f"run {command} with the cluster's document, and check its output"
-    return build_finding(Code.COPY_OVERDUE, since, why, remedy=remedy, subject=name, causes=names)
+    return build_finding(Code.COPY_OVERDUE, since, why, remedy=_copy_remedy(name), subject=name, causes=names)
+
+
+def _copy_remedy(name: str) -> str:
+    return f"run bao-backup copy --into {shell.quote(name)} with the cluster's document, and check its output"
 
 
 def _failing_target_findings(

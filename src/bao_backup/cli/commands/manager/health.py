@@ -15,7 +15,6 @@ from click.core import ParameterSource
 from msgspec.structs import replace
 
 from bao_backup.cli.commands.manager.fleet import completer_for, read_kubernetes_fleet, read_local_fleet
-from bao_backup.cli.commands.manager.health_targets import list_targets, watched_clusters
 from bao_backup.cli.program import as_bao_backup_error
 from bao_backup.cli.remedies import RemedyCompleter
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
@@ -26,6 +25,7 @@ from bao_backup.cli.selection.manager import (
     state_option,
 )
 from bao_backup.cli.selection.timeouts import Seconds
+from bao_backup.cli.selection.watched import watched_clusters
 from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.unmanaged import retirement_hint
@@ -38,6 +38,7 @@ from bao_backup.core.health.fleet import Fleet
 from bao_backup.core.health.targets import ObservedTarget, assess_targets
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.values import Value
+from bao_backup.executor.targets.watched import list_targets
 from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.storage.read import map_concurrently
 from bao_backup.host.blocking import call_with_timeout

@@ -1,6 +1,5 @@
-"""Lists the targets of many clusters concurrently for `health`, at a constant cost per cluster."""
+"""Lists the targets of many clusters concurrently, for `health` and `report`."""
 
-import threading
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -8,31 +7,20 @@ from datetime import datetime
 from functools import partial
 from typing import NamedTuple
 
-import msgspec
-
-from bao_backup.cli.selection.cluster import (
-    ClusterSelection,
-    check_option_conflicts,
-    open_documents,
-    resolve_secrets_folder,
-)
-from bao_backup.cli.selection.target import select_all_clusters
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import build_catalog
+from bao_backup.core.catalog.names import parse_history_key
 from bao_backup.core.documents.backup import BackupSpec
-from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageUnreachableError
 from bao_backup.core.health.copies import find_size_mismatches
 from bao_backup.core.health.targets import ObservedTarget
-from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.run.tasks import document_for_target
-from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
-from bao_backup.flows.catalog.observe import observe_target
+from bao_backup.executor.own_cluster import SERVER_TIMEOUT, find_own_cluster_id
+from bao_backup.executor.targets.selected import SelectedBackups
+from bao_backup.flows.catalog.observe import observe_target, without_neighbours
 from bao_backup.flows.verify.sizes import find_wrong_sizes
 from bao_backup.host.blocking import BackgroundCall
-from bao_backup.terminal.output import print_message
-from bao_backup.wiring import open_run_store, parse_trusted_keys, read_trusted_keys
 
 #: The maximum number of concurrent requests to one store.
 MAX_REQUESTS = 32
@@ -57,63 +45,10 @@ class WatchedCluster(NamedTuple):
     #: None without a document.
     spec: BackupSpec | None
     targets: Mapping[str, WatchedTarget]
-
-
-def watched_clusters(source: ClusterSelection) -> dict[str, WatchedCluster]:
-    """Return the selected clusters by NAMESPACE/NAME. Each document is parsed once."""
-    check_option_conflicts(source)
-    if source.config is None or source.target is not None:
-        clusters = [_cluster_without_document(selected) for selected in select_all_clusters(source)]
-    else:
-        clusters = []
-        stores = _StorePool(source)
-        secrets = resolve_secrets_folder(source.config, source.secrets)
-        for document_context in open_documents(source.config, source.cluster):
-            with document_context as full_document:
-                document = document_for_target(full_document, source.target_name)
-                settings = settings_from_document(document, secrets)
-                spec = document.spec.backup
-                targets = {PRIMARY: stores.watch(settings)}
-                if spec is not None and source.target_name:
-                    spec = spec.for_target(PRIMARY)
-                for secondary in spec.secondaries if spec else ():
-                    secondary_settings = settings_from_document(
-                        document_for_target(full_document, secondary.name), secrets
-                    )
-                    targets[secondary.name] = stores.watch(secondary_settings)
-            clusters.append(WatchedCluster(settings.namespace, settings.name, spec, targets))
-    return {f"{cluster.namespace}/{cluster.name}": cluster for cluster in clusters}
-
-
-def _cluster_without_document(selected: SelectedBackups) -> WatchedCluster:
-    targets = {PRIMARY: WatchedTarget(b"", lambda: selected)}
-    return WatchedCluster(selected.namespace, selected.name, None, targets)
-
-
-class _StorePool:
-    """Opens each store once, however many clusters use it, lazily in the thread that queries it."""
-
-    def __init__(self, source: ClusterSelection) -> None:
-        self._trusted = parse_trusted_keys(read_trusted_keys(source.trusted_keys))
-        self._locks: dict[bytes, threading.Lock] = {}
-        self._opened: dict[bytes, OpenTarget] = {}
-
-    def watch(self, settings: RunSettings) -> WatchedTarget:
-        """Register a target without opening its store. Prints each store's warnings once."""
-        store_id = msgspec.json.encode((settings.target, settings.credentials))
-        if store_id not in self._locks:
-            self._locks[store_id] = threading.Lock()
-            for warning in settings.target.warnings:
-                print_message(f"warning: {warning}")
-        return WatchedTarget(store_id, partial(self._select, store_id, settings))
-
-    def _select(self, store_id: bytes, settings: RunSettings) -> SelectedBackups:
-        with self._locks[store_id]:
-            if store_id not in self._opened:
-                store = open_run_store(settings)
-                self._opened[store_id] = OpenTarget(store, settings.target, settings.credentials, tiers=True)
-        trusted = self._trusted or parse_trusted_keys(settings.trusted_keys)
-        return SelectedBackups(self._opened[store_id], settings.namespace, settings.name, trusted=trusted)
+    #: How to reach its servers. None without a document.
+    settings: RunSettings | None = None
+    #: Whether the document has a target that takes backups, and that `targets` lacks.
+    is_partial: bool = False
 
 
 def list_targets(
@@ -123,10 +58,17 @@ def list_targets(
 
     `timeout` only applies to clusters with several targets. A cluster's only target has no time limit.
     """
+    # Servers that hang must leave most of the time to the stores.
+    servers_deadline = time.monotonic() + timeout / 3
 
-    def list_target(target: WatchedTarget) -> ObservedTarget:
+    def list_target(cluster: WatchedCluster, target: WatchedTarget) -> ObservedTarget:
         selected = target.select()
-        return observe_target(selected.store, selected.backups(), selected.trusted, now)
+        listing = _observe(selected, now)
+        seconds = min(SERVER_TIMEOUT, servers_deadline - time.monotonic())
+        if listing.newest is None or seconds <= 0:
+            return listing
+        cluster_id = find_own_cluster_id(cluster.settings, lambda _why: None, seconds)
+        return without_neighbours(selected.store, listing, cluster_id, selected.trusted, now)
 
     def check_sizes(
         target: WatchedTarget, listing: ObservedTarget, suspects: list[StoredBackup]
@@ -134,7 +76,7 @@ def list_targets(
         return listing._replace(wrong_sizes=find_wrong_sizes(target.select().store, suspects))
 
     list_queries: dict[TargetKey, Callable[[], ObservedTarget]] = {
-        (cluster, name): partial(list_target, target)
+        (cluster, name): partial(list_target, watched, target)
         for cluster, watched in clusters.items()
         for name, target in watched.targets.items()
     }
@@ -154,6 +96,15 @@ def list_targets(
     for (cluster, name), result in _run_queries(clusters, size_queries, timeout / 3).items():
         results_by_cluster[cluster][name] = result
     return results_by_cluster
+
+
+def _observe(selected: SelectedBackups, now: datetime) -> ObservedTarget:
+    """List the cluster's folder, unless that was done to find the cluster, and observe its backups."""
+    if selected.listed is not None:
+        return observe_target(selected.store, selected.listed, selected.trusted, now)
+    objects = list(selected.target.objects(selected.prefix))
+    listing = observe_target(selected.store, build_catalog(objects, selected.prefix), selected.trusted, now)
+    return listing._replace(pruned=any(parse_history_key(stored.key, selected.prefix) for stored in objects))
 
 
 def _run_queries(
