@@ -38,7 +38,7 @@ from bao_backup.core.retention.plan import Plan as RetentionPlan
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.request import kind_for_trigger, trigger_for_class
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.settings import Audience, RunSettings
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.core.verify.scrub import DEFAULT_SCRUB_INTERVAL_DAYS, ScrubPolicy
@@ -272,6 +272,7 @@ class Catalogue:
             name=self._name,
             kind=kind_for_trigger(trigger),
             trigger=trigger,
+            audience=Audience.TERMINAL,
             bao=build_server_access(server),
             target=self._location.target,
             credentials=self._location.credentials,

@@ -17,6 +17,7 @@ from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
+from bao_backup.core.run.settings import Audience
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.terminal.output import print_message, print_warnings, write_data
 from bao_backup.terminal.warnings import collected_warnings, collecting_warnings
@@ -33,6 +34,7 @@ _RESULT_KEY = "bao_backup.result"
 _SCHEDULE_KEY = "bao_backup.schedule"
 _TARGETS_KEY = "bao_backup.targets"
 _FAILED_COPIES_KEY = "bao_backup.failed_copies"
+_AUDIENCE_KEY = "bao_backup.audience"
 _SAFE_KEY = "bao_backup.safe"
 _HAS_RECEIVERS_KEY = "bao_backup.has_receivers"
 
@@ -68,6 +70,13 @@ def failed_copies_reader() -> Callable[[], Collection[str]]:
     Any thread may call that function.
     """
     read: Callable[[], Collection[str]] = click.get_current_context().meta.get(_FAILED_COPIES_KEY, tuple)
+    return read
+
+
+def audience_reader() -> Callable[[], Audience]:
+    """Return a function that tells who learns of a standalone run's warnings. Any thread may call it."""
+    meta = click.get_current_context().meta
+    read: Callable[[], Audience] = meta.get(_AUDIENCE_KEY, lambda: Audience.TERMINAL)
     return read
 
 
@@ -136,6 +145,7 @@ def _run_and_notify(name: str, run: Callable[[], Any], notify: NotifyOptions, op
     sender = f"{name} on {socket.gethostname()}"
     notifications = RunNotifications(name, notifiers, _build_job(name, options, notify), sender, clock, warn)
     meta[_FAILED_COPIES_KEY] = notifications.failed_copies
+    meta[_AUDIENCE_KEY] = notifications.audience
     meta[_HAS_RECEIVERS_KEY] = notifications.has_receivers
     started = clock.now()
     notifications.begin()

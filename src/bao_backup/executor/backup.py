@@ -129,7 +129,7 @@ def execute_backup(
                 credentials=credentials_for_commands(settings.credentials),
                 target_name=target_name,
             )
-            with_warnings = replace(completed, warnings=warnings + diagnosis.warnings)
+            with_warnings = replace(completed, warnings=diagnosis.restores + warnings + diagnosis.warnings)
             result = _finish_backup(settings, with_warnings, diagnosis, store, bao, context, trusted)
             # After retention, which must not wait for a store that fails to tag.
             option = ("--target-name", settings.fallback) if settings.fallback else ()
@@ -250,6 +250,7 @@ def _finish_backup(
         shrunk=diagnosis.shrunk,
         loss=diagnosis.loss,
         forked=diagnosis.forked,
+        restores=diagnosis.restores,
         encryption_stopped=diagnosis.encryption_stopped,
         last_verified=diagnosis.last_verified,
         last_drilled=last_drill.time if last_drill else None,

@@ -94,7 +94,7 @@ class NextBackup:
                 unrecorded = f"the restore was not recorded in {where}: {describe_error(error)}"
                 if self._forecast and not index:
                     self.warnings += (f"the finding will not name this restore as its cause; {unrecorded}",)
-                elif self._forecast or not index:  # a fallback needs the record only to explain a loss
+                elif self._forecast:  # this record only explains a loss
                     self._context.reporter.report(unrecorded)
 
 

@@ -88,6 +88,8 @@ class RestoreOutcome(NamedTuple):
     #: Whether the login that sent the snapshot has stopped working, and whether all other known ones have.
     login_lost: bool = False
     no_login_works: bool = False
+    #: The Raft addresses of the overwritten servers, as far as they are known. None: it did not get that far.
+    servers: tuple[str, ...] | None = None
 
     @property
     def may_be_applied(self) -> bool:
@@ -206,8 +208,9 @@ def _restore_with_next_backup(
     Restoring older data can make the next backup smaller than the last one, which causes the finding
     InventoryDropped. So the proposal gets a warning about that, and afterwards the restore is recorded in the
     store, so that the finding can name it as the cause. That backup's retention could also delete what the
-    restore undid, which pins prevent. Restore records keep an OpenBaoRestore that failed from running after
-    this restore. If `hold` is None, this is a dry run.
+    restore undid, which pins prevent. The restore record is for that backup's receivers and for the report,
+    and keeps an OpenBaoRestore that failed from running after this restore. If `hold` is None, this is a dry
+    run.
     """
     ports = _with_store_cache(ports)
 
@@ -227,19 +230,16 @@ def _restore_with_next_backup(
 
     @contextmanager
     def restoring(hold_locks: HoldLocks, proposal: Proposal) -> Iterator[None]:
-        # The locks keep backups from starting until the pins and the records are written.
-        with (
-            hold_locks(),
-            after_restore(partial(records.record_success, proposal)),
-            after_restore(next_backup.record),
-            pins.pinning(proposal),
-        ):
+        # The locks keep backups from starting until the pins and the cause of a loss are written.
+        with hold_locks(), after_restore(next_backup.record), pins.pinning(proposal):
             yield
 
     hold_for_proposal = partial(restoring, hold) if hold else None
     outcome = _locate_and_restore(
         settings, context, environment, review, hold_for_proposal, ports, records.later
     )
+    if outcome.may_be_applied and outcome.servers is not None:
+        records.record_success(outcome.result, outcome.servers)
     outcome = outcome._replace(result=replace(outcome.result, to_pin=tuple(pins.unpinned)))
     return outcome.with_warnings((*pins.warnings, *next_backup.warnings, *records.warnings))
 
@@ -291,7 +291,7 @@ def _locate_and_restore(
     if settings.initialize:
         init_flow = _build_init_flow(located, source, context, ports)
         outcome = RestoreOutcome(*execute_init(settings, init_flow, context, review, hold))
-        return outcome._replace(result=located.add_target_names(outcome.result))
+        return outcome._replace(result=located.add_target_names(outcome.result), servers=init_flow.servers)
     flow = RestoreFlow(
         settings,
         bao=ports.bao(settings.bao),
@@ -342,7 +342,9 @@ def _locate_and_restore(
         if flow.retired_key:
             result = with_failure(result, flow.retired_key)
         outcome = RestoreOutcome(located.add_target_names(result), flow.retired_key, completed)
-    return outcome._replace(login_lost=flow.login.lost, no_login_works=flow.login.exhausted)
+    return outcome._replace(
+        login_lost=flow.login.lost, no_login_works=flow.login.exhausted, servers=flow.servers
+    )
 
 
 def _build_init_flow(

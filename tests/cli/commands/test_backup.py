@@ -19,7 +19,7 @@ from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.run.result import decode_result
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.settings import Audience, RunSettings
 from bao_backup.executor.targets.backup import TargetLog, run_backups
 from bao_backup.terminal.progress import LogReporter
 
@@ -265,7 +265,7 @@ def test_an_unexpected_exception_writes_an_internal_error_result_without_its_tex
         result_file=file,
         reporter=LogReporter(quiet=True),
         retry=None,
-        targets=TargetLog(failed_before=tuple),
+        targets=TargetLog(failed_before=tuple, audience=lambda: Audience.TERMINAL),
     )
     assert isinstance(ended.error, InternalError)
     assert (ended.result.exit_code, ended.result.reason) == (8, "InternalError")

@@ -57,6 +57,27 @@ def test_warnings_of_consecutive_scrubs_are_notified_once_and_the_cluster_stays_
     )
 
 
+def test_a_manager_announces_each_restore_once_even_if_only_their_times_differ():
+    world = World(schedule="@hourly")
+    scene = Scene("ops")
+    world.settle()
+    for restores in (("restored at 01:10",), ("restored at 02:10",), ()):
+        while not (world.status.attempt and world.status.attempt.under_way):
+            world.until(world.wake)
+        world.finish(warnings=restores, restores=restores)
+        world.settle()
+        scene.seconds += 3600
+        cluster = ClusterHealth("ns", "a", "a", world.status, (), None, lambda: DOCUMENT)
+        for _ in range(2):
+            scene.dispatcher.step(Fleet(START + timedelta(seconds=scene.seconds), (cluster,)), scene.inboxes)
+            scene.dispatcher.wait(30)
+    notices = [
+        (notice.code, notice.message) for message in scene.inboxes["ops"] for notice in message.notices
+    ]
+    assert notices == [(Code.CLUSTER_RESTORED, f"restored at {time}") for time in ("01:10", "02:10")]
+    assert world.status.run_warnings == ()
+
+
 def test_the_commands_in_a_runs_warning_are_completed_without_notifying_it_again():
     """The first board stands for an earlier release, or for a manager with other options."""
     world = World(schedule="@yearly", scrub={"schedule": "@hourly"})

@@ -12,9 +12,10 @@ from tests.flows.site import EARLIER, PREFIX, plan_of
 from bao_backup.core.catalog.listing import build_cluster_catalogs
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.catalog.unmanaged import foreign_snapshots
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreRepeatedError
 from bao_backup.core.errors.storage import BackupsMissingError
-from bao_backup.core.restore.records import KEPT_RECORDS, LaterRestore
+from bao_backup.core.restore.records import KEPT_RECORDS, LaterRestore, RestoreRecord
 from bao_backup.core.restore.repetition import DocumentHistory, check_not_repeated
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.flows.backup.write_probe import probe_empty_folder
@@ -26,11 +27,14 @@ SUCCESS = f"{PREFIX}/restores/2020-11-22T03-00-00Z-0000000b-succeeded.snap.json"
 
 
 def attempt(store):
-    RecordFolder(store, PREFIX).record_attempt("0000000a", "back", hours(2))
+    RecordFolder(store, PREFIX).record_attempt("0000000a", RestoreRecord(document="back", tool=""), hours(2))
 
 
 def succeed(store, hour=3):
-    RecordFolder(store, PREFIX).record_success("0000000b", None, ("node:8201",), hours(hour))
+    record = RestoreRecord(
+        servers=("node:8201",), backup=EARLIER, by="anna", outcome="RestoreSealed", tool="t"
+    )
+    RecordFolder(store, PREFIX).record_success("0000000b", record, hours(hour), has_document=True)
 
 
 def record_keys(store):
@@ -46,9 +50,16 @@ def test_records_have_the_documented_keys_and_fields(site):
     attempt(site.store)
     succeed(site.store)
     assert record_keys(site.store) == [ATTEMPT, SUCCESS]
-    fields = json.loads(site.body(SUCCESS))
-    assert fields.pop("tool").startswith("bao-backup ")
-    assert fields == {"restore": 1, "document": None, "servers": ["node:8201"]}
+    assert json.loads(site.body(SUCCESS)) == {
+        "restore": 1,
+        "document": None,
+        "servers": ["node:8201"],
+        "backup": EARLIER,
+        "safetyBackup": None,
+        "by": "anna",
+        "outcome": "RestoreSealed",
+        "tool": "t",
+    }
 
 
 @pytest.mark.parametrize(
@@ -94,7 +105,8 @@ def test_only_a_restore_into_these_servers_protects_the_backups_cluster(
 def test_the_folder_of_the_openbao_operator_gets_no_record(site):
     site.store.delete(receipt_key(EARLIER))
     attempt(site.store)
-    succeed(site.store)
+    with pytest.raises(ConfigurationError):
+        succeed(site.store)
     assert record_keys(site.store) == []
 
 
@@ -114,12 +126,13 @@ def test_records_are_neither_backups_nor_foreign_snapshots(site):
     assert list(foreign_snapshots(site.store.list(""))) == []
 
 
-def test_a_prune_keeps_the_newest_records_of_each_event(site):
+@pytest.mark.parametrize(("days_ago", "deleted"), [(300, 0), (500, 1)])
+def test_a_prune_keeps_the_newest_records_of_each_event_and_all_recent_ones(site, days_ago, deleted):
+    for hour in range(KEPT_RECORDS + 1):
+        succeed(site.store, hour - 24 * days_ago)
     attempt(site.store)
-    for hour in range(3, 4 + KEPT_RECORDS):
-        succeed(site.store, hour)
     before = record_keys(site.store)
     site.backup(f"{PREFIX}/2020-11-22T01-30-00Z-00000009.snap")
     plan = plan_of(site.store, RetentionPolicy(max_count=1), site.clock.now())
     assert execute_plan(site.store, plan).dropped == (EARLIER,)
-    assert set(before) - set(record_keys(site.store)) == {SUCCESS}
+    assert record_keys(site.store) == before[deleted:]

@@ -1,5 +1,6 @@
 """`restore --init` into real servers that are not initialised."""
 
+import json
 import os
 import re
 import shlex
@@ -224,7 +225,7 @@ def test_restore_init_refuses_the_empty_successor_of_a_small_cluster(site, lost,
 
 @pytest.mark.parametrize("primary_is_lost", [False, True])
 def test_restore_init_pins_the_restored_and_the_newest_backup(site, new, openbao, tmp_path, primary_is_lost):
-    """The pins are in the target that the restore read, which is the secondary one if the primary is lost."""
+    """Pins and record are in the target that the restore read: the secondary one if the primary is lost."""
     near, far = tmp_path / "near by", tmp_path / "far"
     near.mkdir()
     far.mkdir()
@@ -242,6 +243,12 @@ def test_restore_init_pins_the_restored_and_the_newest_backup(site, new, openbao
     folder = far if primary_is_lost else near
     pins = [str(file.relative_to(folder)) for file in sorted(folder.rglob("*.pinned-*"))]
     assert [pin.partition(".pinned-")[0] for pin in pins] == [restored, newest]
+    (record,) = (json.loads(file.read_text()) for file in folder.glob("*/*/restores/*"))
+    assert (record["backup"], record["outcome"], len(record["servers"])) == (
+        restored,
+        "RestoreAwaitingKeys",
+        1,
+    )
 
 
 def test_restore_init_without_keys_leaves_a_sealed_server_that_the_old_keys_unseal(site, lost, new):

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.notifications import (
+    audience_reader,
     failed_copies_reader,
     record_run_result,
     record_run_targets,
@@ -153,7 +154,7 @@ def backup_command(  # noqa: PLR0913 - one for each option
 
     is_standalone = source.config is not None or source.target is not None
     retry = retry_policy_from_wait(RetryPolicy, wait) if wait is not None or is_standalone else None
-    targets = TargetLog(failed_copies_reader())
+    targets = TargetLog(failed_copies_reader(), audience_reader())
     if not source.target_name:
         record_run_targets(targets.names, targets.results)
     with create_reporter(quiet=quiet) as reporter:

@@ -330,6 +330,7 @@ def _settings_with_document(source: ClusterSelection, config: Path, choice: Rest
             drop_percent=primary.inventory_drop_percent,
             signing_key=readable_signing_file(primary),
             fallbacks=fallback_locations(others),
+            named=own_location if source.target_name else None,
         ),
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
         schedule=_arrival_schedule(original, source.target_name) if location is own_location else None,

@@ -108,6 +108,8 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
     previous: str | None = None
     #: A digest of the run's `trustedKeys`, so that the next run notices a change. Empty without any.
     trust: str = ""
+    #: Whether the run had neither a manager nor a receiver, so that the next one still announces a restore.
+    unannounced: bool = False
     #: When the object's lock expires, if the target locks objects. The receipt has the same lock.
     locked_until: Moment | None = None
     tool: str

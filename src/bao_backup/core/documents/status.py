@@ -216,6 +216,10 @@ class TargetStatus(Value, frozen=True, kw_only=True):
     prune: MaintenanceStatus | None = None
 
 
+#: The `work` of the `RunWarnings` with the restores that the last backup announced.
+ANNOUNCED_RESTORES = "restores"
+
+
 class RunWarnings(Value, frozen=True, kw_only=True):
     """What the last run of one kind of work warned of."""
 

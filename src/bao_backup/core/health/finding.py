@@ -77,6 +77,7 @@ class Code(StrEnum):
     STATE_LOST = "StateLost"
     RECEIVER_FAILING = "ReceiverFailing"
     RECEIVER_UNKNOWN = "ReceiverUnknown"
+    CLUSTER_RESTORED = "ClusterRestored"
     RESTORE_FAILED = "RestoreFailed"
     RESTORE_UNFINISHED = "RestoreUnfinished"
     STALE_STANDBYS = "StaleStandbys"
@@ -161,6 +162,11 @@ CODES = {
     Code.STATE_LOST: CodeFacts(_WARNING, "find out what deletes files in the state directory"),
     Code.RECEIVER_FAILING: CodeFacts(_WARNING, "check the receiver, then run bao-backup notify test"),
     Code.RECEIVER_UNKNOWN: CodeFacts(_WARNING, "fix the receiver's name, or add it to the manager"),
+    Code.CLUSTER_RESTORED: CodeFacts(
+        _WARNING,
+        "if nobody planned it, find out who can restore; revocations and rotations since that backup are"
+        " undone, so repeat them",
+    ),
     Code.RESTORE_FAILED: CodeFacts(_EITHER, "read the restore's status before you restore again"),
     Code.RESTORE_UNFINISHED: CodeFacts(_CRITICAL, "follow the next step in the restore's status"),
     Code.STALE_STANDBYS: CodeFacts(
@@ -172,7 +178,13 @@ CODES = {
 }
 #: A manager cannot detect when these are resolved. They are notified once, and do not affect health.
 ONE_TIME_CODES = frozenset(
-    {Code.RESTORE_FAILED, Code.RESTORE_UNFINISHED, Code.STALE_STANDBYS, Code.RUN_WARNING}
+    {
+        Code.CLUSTER_RESTORED,
+        Code.RESTORE_FAILED,
+        Code.RESTORE_UNFINISHED,
+        Code.STALE_STANDBYS,
+        Code.RUN_WARNING,
+    }
 )
 #: The findings of work that reads stored backups.
 _READ_FAILURE_CODES = {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.DRILL_FAILED, Code.COPY_FAILED}

@@ -1,4 +1,4 @@
-"""One-time findings: the warnings of a run, and the outcome of a finished OpenBaoRestore.
+"""One-time findings: the warnings of a run, a past restore, and the outcome of a finished OpenBaoRestore.
 
 A manager cannot detect when they are resolved, so receivers are notified once, and health is not affected.
 """
@@ -10,6 +10,7 @@ from zlib import crc32
 
 from bao_backup.core import shell
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
+from bao_backup.core.documents.status import ANNOUNCED_RESTORES, RunWarnings
 from bao_backup.core.health.finding import CODES, Code, Finding, build_finding
 from bao_backup.core.reconcile.restore.final_status import RESTART_REQUIRED, summarize_restart
 from bao_backup.core.reconcile.restore.next_steps import ACTION_REQUIRED, summarize_action
@@ -40,6 +41,22 @@ def run_warning_finding(work: str, at: datetime, warnings: Sequence[str]) -> Fin
     return build_finding(
         Code.RUN_WARNING, at, f"the {work} warned: {'; '.join(warnings)}", subject=work, causes=causes
     )
+
+
+def restored_finding(at: datetime, warnings: Sequence[str]) -> Finding:
+    """Build the finding for the restores that a backup announces.
+
+    Unlike other warnings, two of them differ even if only their times do.
+    """
+    causes = (f"{crc32(warning.encode()):08x}" for warning in warnings)
+    return build_finding(Code.CLUSTER_RESTORED, at, "; ".join(warnings), causes=causes)
+
+
+def saved_warnings_finding(run: RunWarnings) -> Finding:
+    """Build the finding for warnings that a manager has saved in a cluster's status."""
+    if run.work == ANNOUNCED_RESTORES:
+        return restored_finding(run.time, run.warnings)
+    return run_warning_finding(run.work, run.time, run.warnings)
 
 
 def restore_findings(namespace: str, name: str, status: RestoreStatus) -> Iterator[Finding]:

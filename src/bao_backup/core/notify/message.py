@@ -59,6 +59,7 @@ _LEAD_SENTENCES: dict[str, str] = {
     Code.PRUNE_OVERDUE: "Old backups of {} were not deleted in time",
     Code.PROBABLE_MISTAKE: "The document of {} probably has a mistake",
     Code.STATE_LOST: "The manager's state was deleted",
+    Code.CLUSTER_RESTORED: "{} was restored from a backup",
     Code.STALE_STANDBYS: "{} is restored, but its standbys still use the old policies and mounts",
     Code.RECEIVER_FAILING: "Notifications might not be delivered",
     Code.RECEIVER_UNKNOWN: "A document names a receiver that does not exist",

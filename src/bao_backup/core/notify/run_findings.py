@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, NamedTuple
 
 from bao_backup.core.health.finding import Code, Finding, build_finding, failure_finding, observed_finding
-from bao_backup.core.health.one_time_findings import run_warning_finding
+from bao_backup.core.health.one_time_findings import restored_finding, run_warning_finding
 from bao_backup.core.reconcile.backup.fallback import describe_fallback
 from bao_backup.core.run.observations import observe
 from bao_backup.core.run.outcome import Result
@@ -66,6 +66,8 @@ def run_findings(run: RunReport) -> Iterator[Finding]:
         yield run_warning_finding(command, finished, warnings)
     if command == "backup" and run.result.succeeded:
         yield from _backup_findings(run)
+    if run.result.restores:
+        yield restored_finding(finished, run.result.restores)
     yield from run.safe_findings or ()
 
 

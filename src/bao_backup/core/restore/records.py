@@ -1,7 +1,7 @@
-"""Restore records: which OpenBaoRestore was attempted, and which restores have succeeded since.
+"""Restore records: who restored which backup into which servers, and which OpenBaoRestore was attempted.
 
-They let `repetition` recognise a document that left no safety backup. `docs/reference/formats.md` has the
-format.
+The report lists them, and the next backup announces them. They also let `repetition` recognise a document
+that left no safety backup. `docs/reference/formats.md` has the format.
 """
 
 from collections.abc import Collection, Iterable
@@ -24,8 +24,7 @@ from bao_backup.core.values import Value
 
 #: Readers read no more than this of a record.
 MAX_RECORD_BYTES = 64 * 1024
-#: Retention keeps this many records of each event. An age limit would disarm the record of a document that is
-#: still in Git.
+#: Retention keeps this many records of each event, whatever their age: a document may stay in Git for years.
 KEPT_RECORDS = 200
 
 
@@ -37,7 +36,28 @@ class RestoreRecord(Value, frozen=True, kw_only=True, omit_defaults=False):
     document: str | None = None
     #: The Raft addresses of the overwritten servers, if they are known.
     servers: tuple[str, ...] = ()
+    #: The restored backup's key, or the name of its file. These four are None in an attempt's record, and in
+    #: those of releases up to 0.11.0.
+    backup: str | None = None
+    #: The safety backup's key. Also None if there is none.
+    safety_backup: str | None = None
+    by: str | None = None
+    #: The `reason` of the restore's result.
+    outcome: str | None = None
     tool: str
+
+
+class RecordedRestore(NamedTuple):
+    """A restore that the servers have or may have applied. Its record is not authenticated."""
+
+    time: datetime
+    #: None if it cannot be read. Its key still shows that there was a restore.
+    record: RestoreRecord | None
+
+    @property
+    def servers(self) -> tuple[str, ...]:
+        """See `RestoreRecord.servers`."""
+        return self.record.servers if self.record else ()
 
 
 class LaterRestore(NamedTuple):
@@ -66,10 +86,14 @@ def may_hold_records(backups: Iterable[StoredBackup]) -> bool:
     return is_own_folder([backup for backup in backups if backup.kind != PRE_RESTORE_KIND])
 
 
-def surplus_records(keys: Collection[str], folder: str) -> list[str]:
-    """Return the keys of the records in `folder` that retention deletes: the oldest ones of each event."""
+def surplus_records(keys: Collection[str], folder: str, before: datetime) -> list[str]:
+    """Return the keys of the records in `folder` that retention deletes: the oldest ones of each event.
+
+    Only records from `before` that time go, so that nightly rehearsals push no restore out of the report.
+    """
     return [
         restore_record_key(name)
         for event in RestoreEvent
         for name in parse_restore_record_keys(keys, folder, event)[:-KEPT_RECORDS]
+        if name.moment < before
     ]

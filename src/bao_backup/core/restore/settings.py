@@ -64,6 +64,8 @@ class OwnBackups(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     signing_key: str = ""
     #: The locations used while `location` is down. In each, a backup is compared with its predecessor there.
     fallbacks: tuple[BackupLocation, ...] = ()
+    #: The target that --target-name selects. Command line only.
+    named: BackupLocation | None = None
 
 
 class BackupChoice(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):

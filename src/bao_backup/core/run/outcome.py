@@ -95,6 +95,8 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     loss: str = ""
     #: A description of both sides of the newest fork, until somebody accepts it.
     forked: str = ""
+    #: For a backup: those of its warnings that announce a restore of the cluster.
+    restores: tuple[str, ...] = ()
     #: Whether the backup is unencrypted although recent ones in its target are encrypted.
     encryption_stopped: bool = False
     #: For a backup and a routine copy: whether it failed to exempt a pinned backup that a rule will delete.

@@ -1,6 +1,7 @@
 """The settings of one run. `environment` passes them to its executor."""
 
 from datetime import datetime
+from enum import StrEnum
 
 import msgspec
 
@@ -51,6 +52,17 @@ class ExpectedRetention(Value, frozen=True, kw_only=True, forbid_unknown_fields=
     time_zone: str
 
 
+class Audience(StrEnum):
+    """Who learns of a backup's warnings."""
+
+    #: A manager, or the receivers of a cron job.
+    RECEIVERS = "receivers"
+    #: Receivers to whom the last announcement of a restore could not be delivered.
+    UNREACHED_RECEIVERS = "unreached"
+    #: Only the caller.
+    TERMINAL = "terminal"
+
+
 class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The settings that an executor needs. They hold no secret."""
 
@@ -71,6 +83,8 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     retried_until: datetime | None = None
     #: A backup that the target has: see `core.documents.status.StartRun`.
     earlier: str = ""
+    #: Command line and API only.
+    audience: Audience = Audience.RECEIVERS
     #: For prunes and copies: the cluster's ID, if the manager knows it from its last backup.
     cluster_id: str = ""
     bao: ServerAccess

@@ -11,6 +11,7 @@ def warnings_to_notify(result: Result, *, reports_holds: bool = True) -> tuple[s
     this result gets its own finding, so that the warnings about it are not needed.
     """
     already_reported = [failure.message for failure in result.failed_targets]
+    already_reported.extend(result.restores)
     if result.retention:
         already_reported.extend(result.retention.failed)
     if result.key and not result.succeeded:

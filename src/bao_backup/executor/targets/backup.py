@@ -17,7 +17,7 @@ from bao_backup.core.errors.base import wrap_if_unexpected
 from bao_backup.core.run.outcome import Result, TargetFailure
 from bao_backup.core.run.partial_success import judge_stored_backup
 from bao_backup.core.run.result import build_failure_result, may_be_target_failure
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.settings import Audience, RunSettings
 from bao_backup.executor.backup import Ports, RunOutcome, execute_backup
 from bao_backup.executor.runner import run_with_result
 from bao_backup.flows.backup.run import RetryPolicy
@@ -37,6 +37,8 @@ class TargetLog:
 
     #: Returns the targets whose last copy failed. They are retried without waiting for their schedule.
     failed_before: Callable[[], Collection[str]]
+    #: Returns who learns of the warnings of a run without a manager.
+    audience: Callable[[], Audience]
     #: All targets of the document.
     names: list[str] = field(default_factory=list)
     #: The result of the attempt or the copy, for each target that was tried.
@@ -63,6 +65,8 @@ def run_backups(
 
     def run(loaded: RunSettings | SlotRuns, context: RunContext) -> RunOutcome:
         def attempt(settings: RunSettings) -> RunOutcome:
+            if is_standalone:
+                settings = replace(settings, audience=targets.audience())
             return execute_backup(
                 settings, context, environment, Ports(store=_open_store), retry, target_name
             )

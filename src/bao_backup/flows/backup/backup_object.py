@@ -29,7 +29,7 @@ from bao_backup.core.errors.storage import (
     StorageError,
 )
 from bao_backup.core.errors.verification import ReceiptVersionError, StoredDiffersError, VerificationError
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.settings import Audience, RunSettings
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Contents
@@ -215,6 +215,7 @@ class BackupObject:
                 verification=Verification(level=self._settings.verify, time=finished),
                 compared=False,
                 trust=self._settings.trusted_keys_digest,
+                unannounced=self._settings.audience is Audience.TERMINAL,
                 locked_until=stored.locked_until,
                 tool=f"bao-backup {__version__}",
             ).of_object(contents)

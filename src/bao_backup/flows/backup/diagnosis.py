@@ -18,6 +18,7 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.targets.emptied import Holdings, has_recorded_deletion, summarize_holdings
 from bao_backup.flows.attestations.history import find_emptying_discard
 from bao_backup.flows.attestations.last_checks import PassedDrill, find_last_drill, find_last_verification
+from bao_backup.flows.backup.restores import describe_new_restores
 from bao_backup.flows.backup.run import CompletedBackup
 from bao_backup.flows.catalog.unmanaged import describe_shared_folder, find_unmanaged_after_change
 from bao_backup.flows.retention.continuity import InventoryWatch
@@ -44,6 +45,8 @@ class TargetDiagnosis(NamedTuple):
     encryption_stopped: bool
     last_verified: datetime | None
     last_drill: PassedDrill | None
+    #: A warning for each restore that the backup announces. `warnings` does not have them.
+    restores: tuple[str, ...]
 
 
 def diagnose_target(
@@ -93,6 +96,7 @@ def diagnose_target(
         encryption_stopped=has_stopped_encrypting,
         last_verified=last_verified,
         last_drill=last_drill,
+        restores=describe_new_restores(store, settings, receipt, completed.listed or (), backups),
     )
 
 

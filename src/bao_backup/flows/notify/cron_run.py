@@ -43,6 +43,7 @@ from bao_backup.core.notify.run_resolution import (
     update_job_notes,
 )
 from bao_backup.core.run.partial_success import failed_guarantees
+from bao_backup.core.run.settings import Audience
 from bao_backup.core.targets.emptied import is_primary_emptied
 from bao_backup.flows.notify.saved_ledger import SavedLedger
 from bao_backup.ports import Clock
@@ -106,6 +107,14 @@ class RunNotifications:
         if self._receiver_names:
             self._ledger.sync()
         return self._targets_with_open_findings(Code.COPY_FAILED)
+
+    def audience(self) -> Audience:
+        """Return who learns of this run's warnings."""
+        if not self._receiver_names:
+            return Audience.TERMINAL
+        self._ledger.sync()
+        undelivered = {key.code for key in (self._ledger.job or JobNotes()).undelivered}
+        return Audience.UNREACHED_RECEIVERS if Code.CLUSTER_RESTORED in undelivered else Audience.RECEIVERS
 
     def _targets_with_open_findings(self, *codes: Code) -> set[str]:
         return {

@@ -29,7 +29,7 @@ from bao_backup.core.health.fleet import (
     removal_findings,
     update_roster,
 )
-from bao_backup.core.health.one_time_findings import run_warning_finding
+from bao_backup.core.health.one_time_findings import saved_warnings_finding
 from bao_backup.core.health.resolution import classify_absence
 from bao_backup.core.notify.ledger import (
     END_STATE_BY_ABSENCE,
@@ -431,7 +431,7 @@ def _collect_findings(fleet: Fleet, roster: Roster) -> dict[FindingKey, OpenFind
                     finding, chosen
                 )
         for run in cluster.status.run_warnings:
-            warning = run_warning_finding(run.work, run.time, run.warnings)
+            warning = saved_warnings_finding(run)
             current[FindingKey(cluster.full_name, warning.code, warning.subject)] = OpenFinding(
                 with_completed_commands(warning, cluster.full_name, fleet.complete), cluster.notify
             )

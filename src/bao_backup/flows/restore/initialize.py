@@ -116,6 +116,8 @@ class InitFlow:
         self.warnings: tuple[str, ...] = ()
         #: The key or the file of the backup, when it is known.
         self.key = settings.choice.key or settings.choice.file
+        #: The Raft address of the first node, once it is initialised.
+        self.servers: tuple[str, ...] | None = None
 
     @property
     def stage(self) -> InitStage:
@@ -229,6 +231,7 @@ class InitFlow:
         node = self._servers.node(proposal.new_nodes[0])
         self._first_node = first = FirstNode(node, proposal, self._source, self._context, self._retry)
         member = first.initialize()
+        self.servers = (member.raft_address,)
         self._proposal = proposal = self._drop_aliases(proposal)
         others = proposal.new_nodes[1:]
         joining = OtherNodes(self._servers, others, self._keys.shares, self._context, self._retry)

@@ -5,7 +5,6 @@ from datetime import datetime
 
 import msgspec
 
-from bao_backup import __version__
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import (
     RestoreEvent,
@@ -14,16 +13,10 @@ from bao_backup.core.catalog.names import (
     restore_record_key,
     restore_records_folder,
 )
-from bao_backup.core.errors.storage import ObjectExistsError, StorageError
-from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.restore.records import (
-    MAX_RECORD_BYTES,
-    LaterRestore,
-    RestoreRecord,
-    decode_restore_record,
-    may_hold_records,
-)
-from bao_backup.flows.storage.read import map_concurrently, read_small
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import ObjectExistsError
+from bao_backup.core.restore.records import LaterRestore, RestoreRecord, may_hold_records
+from bao_backup.flows.attestations.restores import read_restores
 from bao_backup.ports import Store
 
 
@@ -46,34 +39,34 @@ class RecordFolder:
 
     def restores_since(self, attempted: datetime) -> list[LaterRestore]:
         """Return the restores that have succeeded since that time, oldest first."""
-        later = {restore_record_key(name): name for name in self._successes if name.moment >= attempted}
-        servers = map_concurrently(self._read_servers, list(later))
-        return [LaterRestore(attempted, name.moment, servers[key]) for key, name in later.items()]
+        later = read_restores(self._store, (name for name in self._successes if name.moment >= attempted))
+        return [LaterRestore(attempted, restore.time, restore.servers) for restore in later]
 
-    def record_attempt(self, document_id: str, document: str, created: datetime) -> None:
+    def record_attempt(self, document_id: str, record: RestoreRecord, created: datetime) -> None:
         """Record a document's first attempt, unless the folder is another tool's."""
-        if self._attempts or may_hold_records(build_catalog(self._store.list(self._prefix), self._prefix)):
-            self._write(
-                RestoreRecordName(self._prefix, created, document_id, RestoreEvent.ATTEMPTED), document
-            )
+        if self._is_own(if_empty=True):
+            self._write(RestoreRecordName(self._prefix, created, document_id, RestoreEvent.ATTEMPTED), record)
 
     def record_success(
-        self, document_id: str, document: str | None, servers: tuple[str, ...], now: datetime
+        self, document_id: str, record: RestoreRecord, now: datetime, *, has_document: bool
     ) -> None:
-        """Record a successful restore, if the folder has an attempt that it could supersede."""
-        if self._attempts:
-            moment = max(now, self._attempts[-1].moment)  # this machine's clock may be behind
-            name = RestoreRecordName(self._prefix, moment, document_id, RestoreEvent.SUCCEEDED)
-            self._write(name, document, servers)
+        """Record a restore that the servers have or may have applied.
 
-    def _write(self, name: RestoreRecordName, document: str | None, servers: tuple[str, ...] = ()) -> None:
-        record = RestoreRecord(document=document, servers=servers, tool=f"bao-backup {__version__}")
+        Raises ConfigurationError if the folder may be another tool's. Only a document makes an empty folder
+        the cluster's: without one, the target may be a snapshot agent's.
+        """
+        if not self._is_own(if_empty=has_document):
+            location = f"{self._store.location}/{self._prefix}"
+            raise ConfigurationError("record the restore", f"{location} has no backup of bao-backup")
+        moment = max([now, *(name.moment for name in self._attempts)])  # this machine's clock may be behind
+        self._write(RestoreRecordName(self._prefix, moment, document_id, RestoreEvent.SUCCEEDED), record)
+
+    def _is_own(self, *, if_empty: bool) -> bool:
+        if self._attempts or self._successes:
+            return True
+        backups = build_catalog(self._store.list(self._prefix), self._prefix)
+        return may_hold_records(backups) if backups else if_empty
+
+    def _write(self, name: RestoreRecordName, record: RestoreRecord) -> None:
         with suppress(ObjectExistsError):  # another start of the same run
             self._store.create(restore_record_key(name), msgspec.json.encode(record))
-
-    def _read_servers(self, key: str) -> tuple[str, ...]:
-        """Return a record's servers, or none if it is unreadable: its key still proves the restore."""
-        try:
-            return decode_restore_record(read_small(self._store, key, MAX_RECORD_BYTES), key).servers
-        except StorageError, VerificationError:
-            return ()

@@ -67,6 +67,7 @@ from bao_backup.flows.restore.standbys import (
     find_lagging_standbys,
     find_stale_standbys,
     find_standbys_and_leader,
+    read_leader_raft_address,
     read_membership,
 )
 from bao_backup.flows.restore.submit import Submission
@@ -143,6 +144,8 @@ class RestoreFlow:
         self._membership: Membership | None = None
         #: The key or the file of the backup, when it is known.
         self.key = settings.choice.key or settings.choice.file
+        #: The Raft addresses of the servers, or at least their leader's, once `execute` has begun.
+        self.servers: tuple[str, ...] | None = None
         #: Set by a restore that completed, but whose server would not survive a restart.
         self.retired_key: SealKeyRetiredError | None = None
 
@@ -273,6 +276,7 @@ class RestoreFlow:
         """
         if self.submitted:
             raise InternalError(self._doing, "this flow has submitted a snapshot already")
+        self.servers = proposal.members or self._read_leader_address(proposal.leader)
         if proposal.safety and not self.safety_key:
             self._safety.take(proposal)
         before = self._safety.snapshot()
@@ -314,6 +318,11 @@ class RestoreFlow:
             raise
         self._warn(evidence_warnings(outcome.evidence))
         return self._complete(proposal, outcome)
+
+    def _read_leader_address(self, leader: Leader) -> tuple[str, ...]:
+        """Return the leader's Raft address, which it tells without a login. Empty if it does not."""
+        address = read_leader_raft_address(self._server.bao, leader).rpartition("/")[2]
+        return (address,) if address else ()
 
     def _complete(self, proposal: Proposal, outcome: ConfirmedRestore) -> CompletedRestore:
         """Revoke the login token, and build the result of a successful restore."""

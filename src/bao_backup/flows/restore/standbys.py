@@ -94,7 +94,7 @@ def find_standbys_and_leader(
     """Return all standbys in restart order, and the leader. Sends no token, and never fails."""
     standbys, _ = _match_members(bao, leader, nodes, membership)
     leader_node = leader_as_member(
-        membership.members, leader, _read_leader_raft_address(bao, leader), membership.advertised
+        membership.members, leader, read_leader_raft_address(bao, leader), membership.advertised
     )
     return sort_for_restart(standbys), leader_node
 
@@ -108,11 +108,11 @@ def _match_members(
     if len(membership.members) == 1:
         return (), ()
     return find_standbys(
-        membership.members, nodes, _read_leader_raft_address(bao, leader), membership.advertised
+        membership.members, nodes, read_leader_raft_address(bao, leader), membership.advertised
     )
 
 
-def _read_leader_raft_address(bao: Bao, leader: Leader) -> str:
+def read_leader_raft_address(bao: Bao, leader: Leader) -> str:
     """Return the leader's Raft address, or "" if it does not respond.
 
     Without this address, the leader is listed among the standbys too.

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
+from datetime import timedelta
 
 from bao_backup.core.attestations.history import HistoryEntry, expired_records
 from bao_backup.core.catalog.backups import StoredBackup
@@ -87,7 +88,7 @@ class HistoryWriter:
         if self._plan.made is not None:
             now = min(self._plan.made, max(decision.backup.modified for decision in self._plan.decisions))
             expired = expired_records(listed_keys, folder, now, self._days)
-            expired += surplus_records(listed_keys, folder)
+            expired += surplus_records(listed_keys, folder, now - timedelta(days=self._days))
             if expired:
                 with suppress(StorageError):  # the next prune tries again
                     self._store.delete_many(expired)

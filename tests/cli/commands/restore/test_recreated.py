@@ -137,11 +137,6 @@ def test_a_document_without_a_safety_backup_restores_once(site, run_job, minutes
     assert (site.data["x"], site.cluster.submissions) == (NEW, 1)
 
 
-def test_a_command_writes_no_record_where_no_document_was_attempted(site):
-    assert site.command("restore", "--latest", "--yes").code == 0
-    assert records(site) == []
-
-
 @pytest.mark.parametrize("method", ["__init__", "record_attempt", "record_success"])
 @pytest.mark.parametrize("hangs", [False, True], ids=["denied", "hangs"])
 def test_a_store_that_takes_no_record_fails_no_restore(site, run_job, monkeypatch, method, hangs):
@@ -158,4 +153,4 @@ def test_a_store_that_takes_no_record_fails_no_restore(site, run_job, monkeypatc
     finally:
         released.set()
     assert (result.succeeded, site.data["x"]) == (True, OLD)
-    assert "succeeded.snap.json" not in records(site)
+    assert ("succeeded.snap.json" in records(site)) == (method == "record_attempt")

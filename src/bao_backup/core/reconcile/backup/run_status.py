@@ -1,6 +1,7 @@
 """Records the result of a run in the status."""
 
 import re
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 
 from msgspec.structs import replace
@@ -8,6 +9,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.backups import KeysState
 from bao_backup.core.documents.slot_history import PastSlot, SlotState, with_slot
 from bao_backup.core.documents.status import (
+    ANNOUNCED_RESTORES,
     TARGET_LISTED,
     Attempt,
     LatestSnapshot,
@@ -95,6 +97,7 @@ def record_success(context: ReconcileContext, attempt: Attempt, result: Result) 
     context.remove_condition(TARGET_LISTED)
     record_check_times(context, result)
     record_warnings(context, "backup", result)
+    _replace_warnings(context, ANNOUNCED_RESTORES, result, result.restores)
     record_observations(context, result, by_fallback=bool(attempt.target))
     # A run that was interrupted before its listing has not looked at its credentials either.
     if result.expiries or has_listed_target(result):
@@ -134,8 +137,14 @@ def record_warnings(context: ReconcileContext, work: str, result: Result | None)
     `work` names the kind of run, such as "backup" or "scrub". The earlier warnings of that kind are replaced,
     or just removed if `result` is None.
     """
+    _replace_warnings(context, work, result, warnings_to_notify(result) if result else ())
+
+
+def _replace_warnings(
+    context: ReconcileContext, work: str, result: Result | None, warnings: Sequence[str]
+) -> None:
     entries = [entry for entry in context.status.run_warnings if entry.work != work]
-    if result is not None and (warnings := warnings_to_notify(result)):
+    if result is not None and warnings:
         lines = tuple(warning[:MAX_WARNING_LENGTH] for warning in warnings[:MAX_WARNINGS])
         entries.append(RunWarnings(work=work, time=result.finished, warnings=lines))
     context.update_status(run_warnings=tuple(entries))
