@@ -10,9 +10,13 @@ from tests.harness.chromium import DESKTOP, PHONE, Tab
 
 from bao_backup.core.attestations.predicates import DrilledBackup
 from bao_backup.core.attestations.statement import AttestationKind
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import ObservedSchedule, WaitingSlot
 from bao_backup.core.health.finding import Code, build_finding
+from bao_backup.core.health.targets import ObservedTarget
 from bao_backup.core.report import report
+from bao_backup.core.report.audit import build_audit
+from bao_backup.core.restore.records import RecordedRestore, RestoreRecord
 from bao_backup.core.retention.holds import Hold, HoldKind, Release
 from bao_backup.pages.report import format_page
 from bao_backup.pages.status import Event
@@ -119,8 +123,11 @@ def test_the_report_page_shows_hostile_markup_from_the_store_as_plain_text(tab: 
         releases=(Release(kind=AttestationKind.UNPINNED, time=NOW, ended=(HOSTILE,), **hold_fields),),
     )
     page = tmp_path / "report.html"
-    page.write_text(format_page(made, None), encoding="utf-8")
-    check(tab, page.as_uri(), 26)
+    texts = dict.fromkeys(("document", "backup", "safety_backup", "by", "outcome", "tool"), HOSTILE)
+    records = [RecordedRestore(NOW, RestoreRecord(servers=(HOSTILE,), **texts))]
+    audit = build_audit({PRIMARY: made}, {PRIMARY: ObservedTarget((), None, (HOSTILE,))}, records, None, NOW)
+    page.write_text(format_page(audit), encoding="utf-8")
+    check(tab, page.as_uri(), 33)
     tab.value("document.body.style.fontFamily = 'DejaVu Sans'")
     assert (
         tab.value("[...document.querySelectorAll('td')].filter(e => e.scrollWidth > e.clientWidth).length")

@@ -19,10 +19,12 @@ from tests.flows.backup.test_signatures import make_key
 from tests.flows.site import Listener
 
 from bao_backup.core.catalog.names import Task, task_of_run
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.signing import SIGNING_KEY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.reconcile.backup.observed import Run, RunState
+from bao_backup.core.report.audit import build_audit
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.result import build_failure_result, decode_result, encode_result
 from bao_backup.core.verify.scrub import ScrubPolicy
@@ -32,6 +34,7 @@ from bao_backup.executor.tasks.drill import DrillRequest
 from bao_backup.executor.tasks.scrub import ScrubRequest
 from bao_backup.executor.tasks.table import DRILL, SCRUB
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.catalog.observe import observe_target
 from bao_backup.flows.report.report import ReportFlow
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import read_receipt
@@ -142,6 +145,12 @@ class Year:
         """Build the audit report for the last `days` days."""
         flow = ReportFlow(self.store, self.selected.trusted, self.now() - days * DAY, self.now())
         return flow.build(self.selected.prefix, self.selected.backups())
+
+    def verdict(self, report):
+        """Return the verdict on a report that ends now."""
+        listing = observe_target(self.store, self.selected.backups(), self.selected.trusted, self.now())
+        spec = self.world.document.spec.backup
+        return build_audit({PRIMARY: report}, {PRIMARY: listing}, (), spec, self.now()).verdict
 
     def drill(self, key):
         """Drill a backup as a manager or a user would, and return the result."""

@@ -10,7 +10,6 @@ from tests.year.simulation import Year
 
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.errors.drill import DrillFailedError
-from bao_backup.core.health.verdict import evaluate_report
 from bao_backup.executor.discard import DiscardRequest, discard_backups
 from bao_backup.executor.tasks import drill
 from bao_backup.flows.retention.release import release_hold
@@ -61,7 +60,7 @@ def begin(busy_of, tmp_path, monkeypatch):
 
 def assert_agreement(year):
     """Assert that the report misses exactly the objectives that the manager finds overdue."""
-    rows = evaluate_report(year.report(40), year.world.document.spec.backup).objectives
+    rows = year.verdict(year.report(40)).objectives
     missed = {OVERDUE[each.subject] for each in rows if each.state in {"warning", "critical"}}
     assert missed == year.findings.keys() & OVERDUE.values()
 
@@ -95,7 +94,7 @@ def test_a_year_without_faults_raises_no_finding_and_has_an_accurate_report(begi
     report = assert_true_report(year)
     assert (len(report.backups), report.totals.taken, report.totals.drilled) == (5, 365, 12)
     assert (report.totals.failed, report.recovery_time.seconds) == (0, max(year.servers.seconds))
-    assert evaluate_report(report, year.world.document.spec.backup).state == "healthy"
+    assert year.verdict(report).state == "healthy"
     readings = sorted(each.time for _, each in report.checks if each.kind == "verified")
     assert max(later - earlier for earlier, later in pairwise(readings)) < 8 * DAY
     assert len(readings) == report.totals.verified == 365, "each backup is read once"

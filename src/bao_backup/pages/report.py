@@ -1,20 +1,24 @@
 """Renders the audit report as one self-contained HTML page without scripts."""
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
 from bao_backup.core.attestations.statement import AttestationKind
-from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.formatting import format_time
-from bao_backup.core.health.verdict import Listings, evaluate_report
+from bao_backup.core.report.audit import Audit
 from bao_backup.core.report.formatting import (
-    COVERAGE_NOTE,
+    LIMITS,
+    MISSED_SLOT_COLUMNS,
+    RESTORE_COLUMNS,
     backup_row,
+    describe_missed_slots,
+    describe_restores,
     extra_tables,
     format_check_result,
+    missed_slot_rows,
+    restore_rows,
     summary_rows,
 )
 from bao_backup.core.report.report import REPORTED_KINDS, Report, ReportedBackup
@@ -34,6 +38,8 @@ _BACKUP_COLUMNS = (
     "Why",
 )
 _CHECK_COLUMNS = ("Time", "Check", "Result", "Server", "Signed by", "Backup", "Message")
+#: In percent of the timeline. It makes a single missed slot as wide as a dot.
+_SHADE_MARGIN = 0.5
 
 
 class _TimelineMark(NamedTuple):
@@ -43,48 +49,59 @@ class _TimelineMark(NamedTuple):
     position: float
 
 
-def format_page(
-    report: Report,
-    document: OpenBaoCluster | None,
-    others: Mapping[str, Report | str] | None = None,
-    target: str = PRIMARY,
-    listings: Listings | None = None,
-) -> str:
-    """Render the report as HTML, with the objectives of `document`.
-
-    `report` covers `target`. `others` maps each other target to its report, or to why there is none.
-    `listings` are for the verdict on the copies.
-    """
-    spec = document.spec.backup if document else None
+def format_page(audit: Audit) -> str:
+    """Render the report as HTML. The timeline is that of the first target that could be read."""
+    report = audit.main
     checks = report.checks
     backups = [backup for backup in (*report.backups, *report.deleted) if not backup.unknown]
     lanes = {"Taken": _timeline_marks(report, ((backup.taken, backup.good) for backup in backups))}
     for kind in REPORTED_KINDS:
         results = ((check.time, check.passed) for _, check in checks if check.kind is kind)
         lanes[kind.capitalize()] = _timeline_marks(report, results)
-    gap = None
-    if point := report.recovery_point:
-        gap = [percent_elapsed(report.since, time, report.until) for time in (point.start, point.end)]
     return render(
         "report.html",
         report=report,
-        target=target,
-        is_primary=target == PRIMARY,
-        verdict=evaluate_report(report, spec, listings),
-        spec=spec,
+        main_target=next(name for name, other in audit.targets.items() if other is report),
+        verdict=audit.verdict,
+        spec=audit.spec,
         lanes=lanes,
-        gap=gap,
-        summary=summary_rows(report),
-        tables=_build_tables(report),
-        others=[
+        shaded=_shaded_periods(audit),
+        cluster_tables=[
+            (
+                "Missed slots",
+                describe_missed_slots(audit),
+                MISSED_SLOT_COLUMNS,
+                len(MISSED_SLOT_COLUMNS),
+                missed_slot_rows(audit),
+            ),
+            (
+                "Restores",
+                describe_restores(audit),
+                RESTORE_COLUMNS,
+                RESTORE_COLUMNS.index("Backup"),
+                restore_rows(audit),
+            ),
+        ],
+        targets=[
             (name, "", summary_rows(other), _build_tables(other))
             if isinstance(other, Report)
-            else (name, other, (), ())
-            for name, other in (others or {}).items()
+            else (name, other.message, (), ())
+            for name, other in audit.targets.items()
         ],
         is_bad=_is_failure_cell,
-        limits=COVERAGE_NOTE,
+        limits=LIMITS,
     )
+
+
+def _shaded_periods(audit: Audit) -> list[tuple[float, float]]:
+    """Return the start and the width of each run of missed slots on the timeline, in percent."""
+    since, until = audit.main.since, audit.main.until
+    periods = []
+    for slots in audit.missed_slots or ():
+        if slots.recorded:
+            start, end = (percent_elapsed(since, time, until) for time in (slots.first, slots.last))
+            periods.append((round(start - _SHADE_MARGIN, 2), round(end - start + 2 * _SHADE_MARGIN, 2)))
+    return periods
 
 
 def _build_tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequence[Sequence[str]]]]:

@@ -1,9 +1,11 @@
 """`health` as a monitoring plugin: one line of output, and the exit code 0, 1, 2 or 3."""
 
+import json
 import os
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from tests.cli.conftest import move_to_closed_port
 from tests.cli.world import DAY, FIRST, RECORDS
 
 from bao_backup.core.snapshot.writer import build_archive
@@ -137,3 +139,28 @@ def test_without_a_manager_health_exits_3_and_suggests_the_config_option(
     assert answer.code == 3
     assert f"--config {world.config}" in answer.out
     assert command("health").code == 0
+
+
+@pytest.mark.parametrize(
+    ("older", "newer", "has_server", "code"),
+    [
+        pytest.param("own", "other", True, 2, id="only the neighbour's backup is fresh"),
+        pytest.param("own", "other", False, 0, id="the server is gone"),
+        pytest.param("other", "own", True, 0, id="only the own backup is fresh"),
+        pytest.param("other", "other", True, 0, id="the servers were refreshed"),
+    ],
+)
+def test_health_and_report_judge_the_age_by_the_backups_with_the_servers_id(
+    command, server, world, add, older, newer, has_server, code
+):
+    for hours, owner in ((240, older), (0.1, newer)):
+        receipt = add(hours).with_suffix(".snap.json")
+        fields = json.loads(receipt.read_text())
+        fields["cluster"]["id"] = server.cluster.id if owner == "own" else owner
+        receipt.write_text(json.dumps(fields))
+    if not has_server:
+        move_to_closed_port(world)
+    world.configure(world.document(objectives={"maxAge": "26h"}))
+    answer = command("health")
+    assert (answer.code, "another cluster's (other)" in answer.out) == (code, bool(code))
+    assert command("report", "-o", "json").json["verdict"]["state"] == ("critical" if code else "healthy")

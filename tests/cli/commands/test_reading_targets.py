@@ -305,7 +305,7 @@ def test_without_the_primary_the_html_report_shows_the_others_and_an_unknown_ver
     own = near.add(1)
     shutil.rmtree(world.target)
     answer = command("report", "-o", "html", "--since", "2000-01-01")
-    top, of_near, primary, _ = answer.out.split("<h2>Measurements in the target ")
+    top, primary, of_near, _ = answer.out.split("<h2>Measurements in the target ")
     assert (answer.code, "verdict unknown" in top, own in of_near) == (5, True, True)
     assert (primary.startswith("primary"), "Unknown" in primary) == (True, True)
     for each in (near, far):

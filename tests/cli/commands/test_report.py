@@ -73,10 +73,13 @@ def since(world: World) -> str:
     return f"{FIRST - timedelta(days=1):%Y-%m-%d}"
 
 
-def test_the_table_report_has_a_summary_and_then_a_row_for_each_backup(command: Command, since: str) -> None:
+def test_the_table_report_has_the_verdict_a_summary_and_a_row_for_each_backup(
+    command: Command, since: str
+) -> None:
     answer = command("report", "--since", since)
     assert answer.code == 0
-    head, _, table = answer.out.partition("\n\n")
+    verdict, missed, head, table = answer.out.split("\n\n")
+    assert ("BackupOverdue" in verdict, "2020-11-03" in missed) == (True, True)
     facts = {line[:12].strip(): line[12:].strip() for line in head.splitlines()}
     assert facts["taken"] == "3 backups, 3 of them good"
     assert facts["drilled"] == "1 backup"
@@ -238,14 +241,14 @@ def test_the_objective_of_a_schedule_is_shown_as_that_schedule(command: Command,
         ("one damaged", False, "warning"),
         ("behind", False, "warning"),
         ("unreadable", False, "warning"),
-        ("empty", False, "unknown"),
+        ("empty", False, "warning"),
         ("empty", True, "healthy"),
     ],
 )
 def test_the_verdict_is_green_only_if_a_secondary_target_has_the_copies_that_are_due(
     command: Command, world: World, fate: str, scheduled: bool, state: str
 ) -> None:
-    """The backups are two and three days old. An empty target may have been added a moment ago."""
+    """The backups are two and three days old."""
     offsite = World(world.folder / "offsite")
     offsite.target.mkdir(parents=True)
     secondary = {"name": "offsite", "target": {"provider": "file", "path": str(offsite.target)}}
@@ -271,3 +274,41 @@ def test_the_verdict_is_green_only_if_a_secondary_target_has_the_copies_that_are
         command("report", "--output", "html").out.partition('class="verdict ')[2].partition("</section>")[0]
     )
     assert (verdict.partition('"')[0], "offsite" in verdict) == (state, state != "healthy")
+
+
+@pytest.mark.parametrize("name", ["offsite", "copy"])
+def test_a_truncated_copy_counts_in_every_format_although_its_original_is_pruned(command, world, name):
+    """`health` reads only the newest copy's receipt. The document has both kinds of secondary target."""
+    targets = {each: world.folder / each for each in ("offsite", "copy")}
+    places = {each: {"provider": "file", "path": str(folder)} for each, folder in targets.items()}
+    world.configure(
+        world.document(
+            objectives={"maxAge": "5d"},
+            secondaryTargets=[{"name": "offsite", "target": places["offsite"]}],
+            copy={"schedule": "@daily", "target": places["copy"]},
+        )
+    )
+    today = (datetime.now(UTC) - FIRST).days
+    older, _ = world.add(today - 3), world.add(today - 2)
+    for each, folder in targets.items():
+        shutil.copytree(
+            world.target, folder, ignore=None if each == name else shutil.ignore_patterns(f"{older[13:]}*")
+        )
+    assert command("prune", "--target-name", "primary", "--max-count", "1").code == 0
+    assert command("report", "-o", "json").json["verdict"]["state"] == "healthy"
+    (targets[name] / older).write_bytes(b"cut")
+    assert command("health").code == 0
+    assert list(command("report", "-o", "json").json["secondaryTargets"]) == ["offsite", "copy"]
+    for output in ("table", "json", "html"):
+        assert f"1 backup in the target {name} is not good." in command("report", "-o", output).out
+
+
+def test_the_report_on_copies_alone_lists_no_missed_slots(command, world, since):
+    """A secondary target may keep fewer backups than were taken."""
+    folder = world.folder / "offsite"
+    shutil.copytree(world.target, folder)
+    offsite = {"name": "offsite", "target": {"provider": "file", "path": str(folder)}}
+    world.configure(world.document(secondaryTargets=[offsite]))
+    report = ("report", "--since", since, "-o", "json", "--target-name")
+    assert command(*report, "offsite").json["missedSlots"] is None
+    assert command(*report, "primary").json["missedSlots"][0]["first"] == "2020-11-03T02:00:00Z"

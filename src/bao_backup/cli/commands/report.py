@@ -1,31 +1,33 @@
 """`bao-backup report`: prints the audit report on a cluster's backups."""
 
-from collections.abc import Callable
-from contextlib import nullcontext
-from dataclasses import replace
 from datetime import UTC, datetime
+from typing import Any
 
 import click
+import msgspec
 
-from bao_backup.cli.selection.all_targets import for_each_target, secondary_target_names
-from bao_backup.cli.selection.cluster import ClusterSelection, open_document, selection_options
-from bao_backup.cli.selection.target import select_backups
+from bao_backup.cli.remedies import RemedyCompleter
+from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.watched import watched_cluster
 from bao_backup.core.catalog.selection import parse_moment
-from bao_backup.core.documents.secondary_targets import PRIMARY
-from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.health.targets import ObservedTarget
+from bao_backup.core.report.audit import Audit
 from bao_backup.core.report.formatting import (
     BACKUP_COLUMNS,
-    COVERAGE_NOTE,
+    LIMITS,
+    MISSED_SLOT_COLUMNS,
+    RESTORE_COLUMNS,
     backup_row,
     deleted_check_rows,
     extra_tables,
+    missed_slot_rows,
+    restore_rows,
     summary_rows,
+    verdict_rows,
 )
 from bao_backup.core.report.report import Report
-from bao_backup.executor.targets.selected import SelectedBackups
-from bao_backup.flows.report.report import ReportFlow
+from bao_backup.executor.report import collect_audit
 from bao_backup.terminal.output import (
     print_error,
     print_json,
@@ -43,9 +45,9 @@ Examples:
   bao-backup report --config clusters.yaml --output html > backups.html
   bao-backup report --target s3://backups --cluster default/vault \\
     --trusted-key signing.pub --output json
-The report is built from the store alone, including its history of deleted
-backups. With trusted keys, only signed statements count, and the report names
-the key of each signature.
+The report is built from the stores, including their history of deleted
+backups, and has the findings of health --config. With trusted keys, only
+signed statements count, and the report names the key of each signature.
 """
 
 
@@ -66,66 +68,68 @@ the key of each signature.
     metavar="TIME",
     help="Start of the period: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or 90d (ago).",
 )
-@for_each_target(lambda options, _: options["output"] != "html")
 def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
-    """Report which backups were taken, verified, opened and drilled, with the measured RPO and RTO."""
+    """Report which backups were taken, missed, checked and restored, with the measured RPO and RTO."""
     now = datetime.now(UTC)
     period_start = parse_moment(since, now)
     if period_start >= now:
         raise ConfigurationError(f"read --since {since!r}", "expected a time in the past")
-
-    def build_report(selected: SelectedBackups) -> Report:
-        is_secondary = selected.target_name != PRIMARY
-        flow = ReportFlow(selected.store, selected.trusted, period_start, now, secondary=is_secondary)
-        return flow.build(selected.prefix, selected.backups(LogReporter()))
-
+    cluster = watched_cluster(source)
+    audit = collect_audit(cluster, source.target_name, period_start, now, LogReporter())
+    findings = RemedyCompleter.for_current_command(source.config).complete_findings(
+        audit.verdict.findings, f"{cluster.namespace}/{cluster.name}"
+    )
+    audit = audit._replace(verdict=audit.verdict._replace(findings=findings))
+    errors = (report for report in audit.targets.values() if isinstance(report, BaoBackupError))
+    exit_codes = [print_error(error, verbose=False) for error in errors]
     if output == "html":
-        return _print_html(source, build_report)
-    report = build_report(select_backups(source, tiers=True))
-    if output == "json":
-        print_json(report)
+        from bao_backup.pages.report import format_page
+
+        write_data(format_page(audit))
+    elif output == "json":
+        print_json(_json_fields(audit))
     else:
-        _print_tables(report)
-    return 0
+        _print_audit(audit)
+    return next(iter(exit_codes), 0)
 
 
-def _print_html(source: ClusterSelection, build_report: Callable[[SelectedBackups], Report]) -> int:
-    """Print one HTML page for all targets, and return the exit code.
+def _json_fields(audit: Audit) -> dict[str, Any]:
+    """Return the first target's report with the fields about the whole cluster, and the other targets'."""
 
-    The page starts with the first target that responds, and names those that do not.
-    """
-    from bao_backup.flows.catalog.observe import observe_target
-    from bao_backup.pages.report import format_page
+    def target_fields(report: Report | BaoBackupError) -> Any:
+        if isinstance(report, BaoBackupError):
+            return {"reason": report.reason, "message": report.message}
+        return msgspec.to_builtins(report)
 
-    names = secondary_target_names(source)
-    reports: dict[str, Report | str] = {}
-    listings: dict[str, ObservedTarget | None] = {}
-    exit_code = 0
-    for name in (PRIMARY, *names):
-        try:
-            selected = select_backups(replace(source, target_name=name) if names else source, tiers=True)
-            backups = selected.backups(LogReporter())
-            reports[name] = build_report(replace(selected, listed=backups))
-            if names:
-                listings[name] = observe_target(selected.store, backups, selected.trusted, datetime.now(UTC))
-        except BaoBackupError as error:
-            if not names or isinstance(error, InterruptedRunError):
-                raise
-            error_code = print_error(error, verbose=False)
-            reports[name] = error.message
-            listings[name] = None
-            exit_code = exit_code or error_code
-    for name, report in reports.items():
-        if isinstance(report, Report):
-            others = {other: result for other, result in reports.items() if other != name}
-            config = source.config if source.target is None else None
-            with open_document(config, source.cluster) if config else nullcontext() as document:
-                write_data(format_page(report, document, others, name, listings))
-            break
-    return exit_code
+    (_, first), *others = ((name, target_fields(report)) for name, report in audit.targets.items())
+    verdict = audit.verdict
+    return {
+        "verdict": {"state": verdict.state, "headline": verdict.headline, "remarks": verdict.remarks},
+        "findings": verdict.findings,
+        "missedSlots": audit.missed_slots,
+        "restores": audit.restores,
+        "otherRestores": audit.other_restores,
+        "limits": LIMITS,
+        **first,
+        **({"secondaryTargets": dict(others)} if others else {}),
+    }
 
 
-def _print_tables(report: Report) -> None:
+def _print_audit(audit: Audit) -> None:
+    print_pairs(verdict_rows(audit))
+    _print_table(MISSED_SLOT_COLUMNS, missed_slot_rows(audit))
+    _print_table(RESTORE_COLUMNS, restore_rows(audit))
+    for name, report in audit.targets.items():
+        write_out(f"\ntarget {name}:" if len(audit.targets) > 1 else "")
+        if isinstance(report, BaoBackupError):
+            print_pairs([("unknown", report.message)])
+        else:
+            _print_target(report)
+    for limit in LIMITS:
+        print_message(limit)
+
+
+def _print_target(report: Report) -> None:
     print_pairs(summary_rows(report))
     write_out("")
     if not report.backups:
@@ -139,7 +143,11 @@ def _print_tables(report: Report) -> None:
     )
     deleted_table = ("", ("Time", "Check", "Result", "Deleted backup", "Why"), deleted_check_rows(report))
     for _, columns, rows in (deleted_table, *extra_tables(report)):
-        if rows:
-            write_out("")
-            print_table([column.upper() for column in columns], rows, text=columns[-1].upper())
-    print_message(COVERAGE_NOTE)
+        _print_table(columns, rows)
+
+
+def _print_table(columns: tuple[str, ...], rows: list[tuple[str, ...]]) -> None:
+    """Print a table whose last column is free text, if it has rows."""
+    if rows:
+        write_out("")
+        print_table([column.upper() for column in columns], rows, text=columns[-1].upper())

@@ -52,13 +52,6 @@ def for_each_target(applies: TargetFilter = lambda _options, _spec: True) -> Cal
     return decorate
 
 
-def secondary_target_names(
-    source: ClusterSelection, applies: Callable[[BackupSpec], bool] = lambda _spec: True
-) -> list[str]:
-    """Return the secondary targets that a command covers: none if its options select one target."""
-    return _read_secondary_names(source, applies) or []
-
-
 def _read_secondary_names(
     source: ClusterSelection, applies: Callable[[BackupSpec], bool]
 ) -> list[str] | None:

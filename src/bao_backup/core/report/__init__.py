@@ -1,4 +1,5 @@
-"""The audit report: which backups were taken and checked in a period, with the measured RPO and RTO.
+"""The audit report: which backups were taken, checked and restored in a period, and the verdict on them.
 
-Nothing here reads a store: `flows.report` collects the data. Start with `report`. `formatting` has the text.
+Nothing here reads a store: `flows.report` collects the data. `report` covers one target, and `audit` all of
+them. `formatting` has the text.
 """

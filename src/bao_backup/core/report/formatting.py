@@ -6,15 +6,89 @@ from datetime import UTC, timedelta
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.formatting import format_count, format_size, format_time, humanize_duration
+from bao_backup.core.report.audit import Audit
 from bao_backup.core.report.report import RecoveryPoint, Report, ReportedBackup, ReportedCheck
 
 SIGNATURES_UNCHECKED = "not checked: no trusted key was given"
-#: A note on what the report cannot cover.
-COVERAGE_NOTE = (
+_UNREAD_BYTES = (
+    "The report reads no snapshot: a backup whose bytes have changed counts as good until a verification "
+    "reads it."
+)
+_UNKNOWN_BACKUPS = (
     "The history keeps a record of each backup that bao-backup deleted. Backups whose receipts were "
     "deleted by a lifecycle rule, by hand or by an earlier release are not in this report."
 )
+_UNKNOWN_RESTORES = (
+    "Restore records are not authenticated: anybody who can write to a target can add one. A restore by bao "
+    "or vault leaves none, nor does one that was killed, could write to no target, or ran with bao-backup "
+    "0.11.0 or earlier."
+)
+#: Notes on what the report cannot know.
+LIMITS = (_UNREAD_BYTES, _UNKNOWN_BACKUPS, _UNKNOWN_RESTORES)
 BACKUP_COLUMNS = ("TAKEN", "SIZE", "GOOD", "SIGNED BY", "VERIFIED", "OPENED", "DRILLED", "KEY", "WHY")
+MISSED_SLOT_COLUMNS = ("Missed on", "Slot (UTC)", "Why")
+RESTORE_COLUMNS = ("Restored", "Outcome", "By", "Evidence", "Backup", "Safety backup", "Document", "Servers")
+
+
+def verdict_rows(audit: Audit) -> Iterator[tuple[str, str]]:
+    """Yield the verdict as (label, value) rows. A row without a label continues the previous one."""
+    verdict = audit.verdict
+    yield "verdict", f"{verdict.state}: {verdict.headline}"
+    yield from (("", remark) for remark in verdict.remarks)
+    for finding in verdict.findings:
+        yield finding.severity, f"{finding.code}: {finding.message_without_remedy}"
+        yield "what to do", finding.remedy
+    yield "missed", describe_missed_slots(audit)
+    yield "restores", describe_restores(audit)
+
+
+def describe_missed_slots(audit: Audit) -> str:
+    """Summarize the missed slots in one sentence."""
+    if audit.missed_slots is None or audit.spec is None:
+        return "Not assessed: that needs a document, a backup, and every target that takes backups."
+    days = {slots.first.date() for slots in audit.missed_slots}
+    summary = f"Slots have no backup on {format_count(len(days), 'day')}" if days else "None"
+    return f"{summary}, by today's schedule ({audit.spec.schedule}) and since the oldest known backup."
+
+
+def describe_restores(audit: Audit) -> str:
+    """Summarize the restores in one sentence."""
+    summary = f"{len(audit.restores) or 'None'} on record"
+    if audit.other_restores:
+        return (
+            f"{summary}, and {audit.other_restores} into servers that no backup was taken from, such as a "
+            "rehearsal's."
+        )
+    return f"{summary}."
+
+
+def missed_slot_rows(audit: Audit) -> list[tuple[str, ...]]:
+    """Return the rows of the missed slots, newest first, in the order of `MISSED_SLOT_COLUMNS`."""
+    return [
+        (
+            f"{slots.first:%Y-%m-%d}",
+            f"{slots.first:%H:%M}" + (f" to {slots.last:%H:%M}" if slots.last > slots.first else ""),
+            "no backup" if slots.recorded else "not known: its backup may have been deleted",
+        )
+        for slots in reversed(audit.missed_slots or ())
+    ]
+
+
+def restore_rows(audit: Audit) -> list[tuple[str, ...]]:
+    """Return the rows of the restores, in the order of `RESTORE_COLUMNS`."""
+    rows = []
+    for restore in audit.restores:
+        cells = (
+            restore.outcome,
+            restore.by,
+            restore.evidence,
+            restore.backup,
+            restore.safety_backup,
+            restore.document,
+            ", ".join(restore.servers),
+        )
+        rows.append((format_time(restore.time), *(cell or "-" for cell in cells)))
+    return rows
 
 
 def summary_rows(report: Report) -> Iterator[tuple[str, str]]:

@@ -1,6 +1,6 @@
 """The data of the audit report: which backups were taken and checked, and the measured RPO and RTO."""
 
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from itertools import groupby, pairwise
 from math import inf
@@ -17,6 +17,8 @@ from bao_backup.core.values import Moment, Value
 REPORTED_KINDS = (AttestationKind.VERIFIED, AttestationKind.OPENED, AttestationKind.DRILLED)
 #: Why a backup is neither good nor bad.
 RECEIPT_ARCHIVED = "not checked: its receipt or signature is archived"
+#: Why a lost backup is not good.
+ONLY_RECEIPT_LEFT = "it was deleted, and only its receipt remains"
 
 
 class ReportedCheck(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -53,6 +55,8 @@ class ReportedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     findings: tuple[ReportedCheck, ...] = ()
     #: The id of the server's cluster, from the receipt.
     cluster_id: str = ""
+    #: The Raft addresses of its servers, from the receipt.
+    servers: tuple[str, ...] = ()
     #: When its object lock expires.
     locked_until: Moment | None = None
     #: It, or its receipt, is in an archive tier.
@@ -113,11 +117,7 @@ class RecoveryPoint(Value, frozen=True, kw_only=True, omit_defaults=False):
     @property
     def measured(self) -> bool:
         """Whether the longest gap is on record, and not only an upper limit."""
-        return self.is_recorded(self.start)
-
-    def is_recorded(self, gap_start: datetime) -> bool:
-        """Whether it is known that no other backup was taken in the gap that starts at this time."""
-        return not any(period.start <= gap_start < period.end for period in self.unknown)
+        return not any(period.start <= self.start < period.end for period in self.unknown)
 
 
 class RecoveryTime(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -167,6 +167,13 @@ class Report(Value, frozen=True, kw_only=True, omit_defaults=False):
     releases: tuple[Release, ...] = ()
     #: The backups that exist only in the history, newest first.
     deleted: tuple[ReportedBackup, ...] = ()
+    #: The last good backup before the report period, whether it is stored or deleted.
+    last_before: ReportedBackup | None = None
+
+    @property
+    def known_backups(self) -> list[ReportedBackup]:
+        """The stored and the deleted backups, and the last one before the period."""
+        return [*self.backups, *self.deleted, *filter(None, [self.last_before])]
 
     @property
     def checks(self) -> list[tuple[ReportedBackup, ReportedCheck]]:
@@ -213,33 +220,32 @@ def measure_recovery_point(
     good = _recovery_points(backups, now)
     stored_times = [backup.taken for backup in good if backup.deleted is None]
     previous_keys = {backup.key: backup.previous for backup in backups}
-
-    def are_linked(earlier: str, later: str) -> bool:
-        """Whether the receipts' `previous` links lead from the later backup to the earlier, or past it."""
-        seen = set()
-        key = previous_keys.get(later)
-        while key and key not in seen:
-            if key == earlier or _parse_class_and_slot(key)[1] <= _parse_class_and_slot(earlier)[1]:
-                return True
-            seen.add(key)
-            key = previous_keys.get(key)
-        return False
-
-    unrecorded = {later.taken for earlier, later in pairwise(good) if not are_linked(earlier.key, later.key)}
+    unrecorded = {
+        later.taken
+        for earlier, later in pairwise(good)
+        if not are_linked(previous_keys, earlier.key, later.key)
+    }
     point = recovery_point_from_times([backup.taken for backup in good], since, now, unrecorded)
     if point is None or not stored_times:
         return None
     return replace(point, since_last_seconds=(now - stored_times[-1]).total_seconds())
 
 
-def recorded_gaps(report: Report) -> list[tuple[datetime, datetime]]:
-    """Return the times of each two consecutive good backups, except in the periods without a record."""
-    point = report.recovery_point
-    if point is None:
-        return []
-    good = _recovery_points((*report.backups, *report.deleted), report.until)
-    later = (backup.taken for backup in good if backup.taken > point.first_backup)
-    return [gap for gap in pairwise((point.first_backup, *later)) if point.is_recorded(gap[0])]
+def are_linked(previous_keys: Mapping[str, str | None], earlier: str, later: str) -> bool:
+    """Whether the receipts' `previous` links lead from the later backup to the earlier, or past it."""
+    seen = set()
+    key = previous_keys.get(later)
+    while key and key not in seen:
+        if key == earlier or _parse_class_and_slot(key)[1] <= _parse_class_and_slot(earlier)[1]:
+            return True
+        seen.add(key)
+        key = previous_keys.get(key)
+    return False
+
+
+def find_last_before(backups: Iterable[ReportedBackup], since: datetime) -> ReportedBackup | None:
+    """Return the last good backup before the report period, or None."""
+    return next(reversed(_recovery_points(backups, since)), None)
 
 
 def _recovery_points(backups: Iterable[ReportedBackup], now: datetime) -> list[ReportedBackup]:

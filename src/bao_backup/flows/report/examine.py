@@ -23,6 +23,7 @@ from bao_backup.core.errors.keys import ArchiveForgedError, RecordsUnreadableErr
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.report.report import (
+    ONLY_RECEIPT_LEFT,
     RECEIPT_ARCHIVED,
     REPORTED_KINDS,
     RejectedAttestation,
@@ -98,7 +99,7 @@ class Examiner:
         """Decide from its receipt whether the backup counts as good."""
         if backup.lost:  # its receipt still shows that it was taken, and after which backup
             evaluation = self._evaluate(replace(backup, lost=False, proven=True))
-            return evaluation._replace(why="it was deleted, and only its receipt remains")
+            return evaluation._replace(why=ONLY_RECEIPT_LEFT)
         if not backup.proven and not backup.damaged:
             return _Evaluation("it has no receipt")
         signed_by = ""
@@ -155,6 +156,7 @@ class Examiner:
             signed_by=signed_by,
             findings=tuple(sorted(checks, key=lambda check: check.time)),
             cluster_id=receipt.cluster.id if receipt else "",
+            servers=tuple(server.address for server in receipt.snapshot.servers) if receipt else (),
             locked_until=receipt.locked_until if receipt else None,
             archived=backup.archived or why == RECEIPT_ARCHIVED,
             previous=receipt.previous if receipt else None,
