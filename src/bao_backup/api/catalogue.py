@@ -51,7 +51,6 @@ from bao_backup.executor.tasks.check import prepare_check
 from bao_backup.executor.tasks.verify import VerifyRequest
 from bao_backup.executor.tasks.verify import plan as plan_verification
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
-from bao_backup.flows.catalog.latest_checks import find_fork, find_replacement
 from bao_backup.flows.restore.initialize import CheckKeys
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.secrets.history import History
@@ -414,21 +413,13 @@ class Catalogue:
     def _restore_choice(self, key: str, context: RunContext) -> BackupChoice:
         """Resolve `key` to the backup that a restore should use.
 
-        With one target, "latest" is rejected if it is ambiguous, because the cluster was replaced or its
-        history forked. With several targets, the lookup is left to the restore, so that its proposal includes
-        the lookup's warnings.
+        The search for "latest", and that among several targets, is left to the restore, so that its checks
+        apply and its proposal has the warnings.
         """
-        if not self._targets.other_sources or key in {OLDEST, RANDOM}:
-            selected = self._select_backups()
-            backup = selected.find_backup_or_foreign(key, context.reporter)
-            if key == LATEST:
-                backups = selected.backups()
-                replacement = find_replacement(self._store, backup, backups, self._trusted)
-                if ambiguity := replacement or find_fork(self._store, backup, backups):
-                    raise ambiguity.to_error(ApiHints())
-            return BackupChoice(key=backup.key, key_is_latest=key == LATEST)
         if key == LATEST:
             return BackupChoice(latest=True)
+        if not self._targets.other_sources or key in {OLDEST, RANDOM}:
+            return BackupChoice(key=self._select_backups().find_backup_or_foreign(key, context.reporter).key)
         self._select_backups().check_url_matches_store(key)
         return BackupChoice(key=qualify_key(self._location.prefix, key))
 

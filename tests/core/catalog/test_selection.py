@@ -127,11 +127,6 @@ BACKUPS = [
         (Selection(limit=2), [9, 8]),
         (Selection(limit=1, kind="pre-upgrade", proven=True), [7]),
         (Selection(kind="pre-restore"), [4]),
-        (Selection(latest=True), [9]),
-        (Selection(latest=True, kind="pre-upgrade"), [7]),
-        (Selection(latest=True, until=NOW.replace(hour=4)), [3]),
-        (Selection(latest=True, until=NOW.replace(hour=4), kind="pre-restore"), [4]),
-        (Selection(latest=True, proven=False), []),
     ],
 )
 def test_a_backup_selection_applies_all_its_filters_and_then_the_limit(

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from tests.core.catalog.test_receipt import genuine
 
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.latest import is_taken_after
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND, PRE_UPGRADE_KIND, backup_key
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -19,7 +20,6 @@ from bao_backup.core.restore.backup_choice import (
     check_backup_choice,
     is_in_folder,
     require_eligible_backups,
-    taken_too_late,
     taken_too_late_error,
 )
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings
@@ -135,9 +135,9 @@ def test_a_backup_is_too_late_if_its_run_or_stream_started_after_the_cutoff(
 
     A backup without a start time is not too late.
     """
-    assert taken_too_late(wanted, replace(genuine(), started=started)) == late
+    assert is_taken_after(replace(genuine(), started=started), wanted.before) == late
     early = replace(genuine(), started=NOON, stream_started=started)
-    assert taken_too_late(wanted, early) == late, "a run that waited is of when its stream began"
+    assert is_taken_after(early, wanted.before) == late, "a run that waited is of when its stream began"
     assert "until 2026-11-22 12:00:00Z" in taken_too_late_error(before(0), PREFIX).doing
 
 

@@ -1,7 +1,7 @@
 """Opens the selected target, and finds the cluster in it."""
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache, partial
 from itertools import islice
@@ -22,6 +22,7 @@ from bao_backup.cli.selection.prune_credentials import deleting_as_prune, prune_
 from bao_backup.cli.selection.target_root import open_target_url, resolve_target_root, warn_of_nesting
 from bao_backup.cli.selection.without_document import cluster_name_for_target
 from bao_backup.core import shell
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.listing import ClusterBackups, build_cluster_catalogs
 from bao_backup.core.catalog.name_matching import find_backups
 from bao_backup.core.catalog.names import Task, is_object_name, parse_key
@@ -60,6 +61,7 @@ __all__ = [
     "select_all_clusters",
     "select_backups",
     "select_in_target",
+    "trusted_keys_by_cluster",
 ]
 
 #: How many cluster names an error lists.
@@ -287,6 +289,18 @@ def open_target(source: ClusterSelection) -> OpenTarget:
     opened = open_target_url(source)
     print_warnings(opened.target.warnings)
     return opened
+
+
+def trusted_keys_by_cluster(
+    source: ClusterSelection, names: Iterable[str]
+) -> dict[str, tuple[PublicKey, ...]]:
+    """Return the trusted keys by NAMESPACE/NAME: those of --trusted-key, or else each document's."""
+    if given := parse_trusted_keys(read_trusted_keys(source.trusted_keys)):
+        return dict.fromkeys(names, given)
+    if source.config is None or source.target is not None:
+        return {}
+    all_settings = load_all_settings(source.config, source.secrets)
+    return {f"{run.namespace}/{run.name}": parse_trusted_keys(run.trusted_keys) for run in all_settings}
 
 
 def readable_signing_file(run: RunSettings) -> str:

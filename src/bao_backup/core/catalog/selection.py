@@ -7,7 +7,6 @@ from itertools import chain, groupby, islice
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, validate_kind
-from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.values import Value
@@ -117,8 +116,6 @@ class Selection(Value, frozen=True, kw_only=True):
     proven: bool | None = None
     #: The maximum number for each cluster, the newest ones.
     limit: int | None = None
-    #: Only the newest good backup of each cluster (`newest_good`), or the newest proven one of the class.
-    latest: bool = False
 
     @property
     def is_all(self) -> bool:
@@ -138,18 +135,15 @@ class Selection(Value, frozen=True, kw_only=True):
 
     def apply(self, backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
         """Return the selected backups of one cluster. `backups` must be sorted newest first."""
-        matching = tuple(backup for backup in backups if self.matches(backup))
-        if self.latest:
-            return newest_good(matching, any_class=self.kind is not None)
-        return matching[: self.limit]
+        return tuple(backup for backup in backups if self.matches(backup))[: self.limit]
 
 
-def newest_good(backups: Iterable[StoredBackup], *, any_class: bool = False) -> tuple[StoredBackup, ...]:
+def newest_good(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
     """Return a tuple with the newest good backup, or an empty tuple.
 
     `backups` must be sorted newest first.
     """
-    return tuple(islice(good_backups(backups, any_class=any_class), 1))
+    return tuple(islice(good_backups(backups), 1))
 
 
 def good_backups(backups: Iterable[StoredBackup], *, any_class: bool = False) -> Iterator[StoredBackup]:
@@ -195,14 +189,6 @@ def describe_skipped_newer(
             warning += f"; so {'was' if more == 1 else 'were'} {more} more"
         warnings.append(warning)
     return tuple(warnings)
-
-
-def describe_moved(receipt: Receipt, *, chosen: bool) -> str:
-    """Return the warning for a moved backup that "latest" either skipped, or chose as a last resort."""
-    origin = f"it was moved here from {receipt.moved_from}, so it may be another cluster's"
-    if chosen:
-        return f"{receipt.key} is the latest only because no good backup was made in this folder: {origin}"
-    return f"{receipt.key} is newer, but was skipped: {origin}; give its ID to select it"
 
 
 def describe_fault(backup: StoredBackup) -> str:

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.selection import latest_candidates
+from bao_backup.core.catalog.selection import CLOCK_TOLERANCE, good_backups, latest_candidates
 from bao_backup.core.errors.verification import UntrustedBackupError
 from bao_backup.core.formatting import format_count
 
@@ -37,7 +37,10 @@ def require_current_keys(
     # A missed slot may be backed up days after the time in its key.
     chosen_time = max(chosen.taken, receipt.taken or chosen.taken)
     same_cluster = (other.backup for other in skipped if other.receipt.cluster.id == receipt.cluster.id)
-    newest = max(latest_candidates(same_cluster, now), key=age_sort_key, default=None)
+    # If even the trusted backup is dated ahead, this machine's clock is behind, and cannot rule any out.
+    is_clock_behind = chosen.taken > now + CLOCK_TOLERANCE
+    newer = good_backups(same_cluster) if is_clock_behind else latest_candidates(same_cluster, now)
+    newest = max(newer, key=age_sort_key, default=None)
     if newest is None or newest.taken - chosen_time < OUTDATED_AFTER:
         return
     why = (

@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key
 from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, parse_key
-from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.formatting import format_count, format_time
@@ -72,11 +71,6 @@ def eligible_backups(choice: BackupChoice, backups: Iterable[StoredBackup]) -> t
         and backup.kind not in EXPLICIT_ONLY_KINDS
         and (choice.before is None or backup.taken <= choice.before)
     )
-
-
-def taken_too_late(choice: BackupChoice, receipt: Receipt) -> bool:
-    """Whether the snapshot was taken after the selected time, because the run was late."""
-    return choice.before is not None and receipt.taken is not None and receipt.taken > choice.before
 
 
 def taken_too_late_error(choice: BackupChoice, prefix: str) -> ObjectNotFoundError:

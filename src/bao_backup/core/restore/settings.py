@@ -72,8 +72,6 @@ class BackupChoice(Value, frozen=True, kw_only=True, forbid_unknown_fields=True)
     """Selects a backup by key, latest, before or file, with the values that it must have."""
 
     key: str = ""
-    #: Whether `key` is what the API found for "latest", so that the restore checks it like `latest`.
-    key_is_latest: bool = False
     latest: bool = False
     before: Moment | None = None
     #: A snapshot in a file on this machine.

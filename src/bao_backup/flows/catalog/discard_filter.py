@@ -11,7 +11,7 @@ from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.core.values import Value
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
-from bao_backup.flows.catalog.find import find_newest
+from bao_backup.flows.catalog.latest import find_newest
 from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable, map_concurrently, read_receipt

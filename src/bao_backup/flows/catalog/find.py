@@ -5,12 +5,10 @@ If nothing matches, it searches the neighbouring folders, so that the error can 
 
 import random
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
 from itertools import islice
-
-from msgspec.structs import replace
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
@@ -24,28 +22,22 @@ from bao_backup.core.catalog.name_matching import (
     similar_backups,
 )
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES, plain_key, twin_key
-from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import (
     Selection,
-    describe_moved,
-    describe_skipped_newer,
     good_backups,
-    latest_candidates,
     parse_instant,
 )
 from bao_backup.core.catalog.unmanaged import foreign_key_candidates, is_backup_key
-from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (
-    ObjectArchivedError,
     ObjectNotFoundError,
     StorageDeniedError,
     StorageError,
 )
-from bao_backup.core.errors.verification import ReceiptVersionError, UntrustedBackupError, VerificationError
+from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.core.formatting import format_count, format_names
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.catalog.latest_checks import describe_missing_data, find_fork
+from bao_backup.flows.catalog.latest import find_latest
 from bao_backup.flows.catalog.trust_check import TrustCheck
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import Readable
@@ -56,8 +48,6 @@ LATEST = "latest"
 OLDEST = "oldest"
 RANDOM = "random"
 _MOVED_HINT = "if the backup was moved here, use its key in this folder: {}"
-#: The errors that concern one receipt, and not the whole store.
-_RECEIPT_ERRORS = (VerificationError, ObjectNotFoundError, ObjectArchivedError, StorageDeniedError)
 
 #: How many objects are listed. A shared bucket may hold millions.
 _MAX_LISTED_OBJECTS = 2000
@@ -141,53 +131,6 @@ def require_single_match(matches: Sequence[StoredBackup], doing: str) -> StoredB
         raise ConfigurationError(doing, why, hint="name one of them")
     # A target may have one backup both plain and encrypted.
     return next((backup for backup in matches if backup.good), matches[0])
-
-
-def read_candidate_receipts(
-    store: Readable, backups: Iterable[StoredBackup], trust: TrustCheck, warn: Callable[[str], None]
-) -> Iterator[tuple[StoredBackup, Receipt | BaoBackupError]]:
-    """Yield the candidates for "latest", each with its trusted receipt or the error from reading it.
-
-    Backups that were moved here from another path prefix come last, since they may belong to another cluster
-    of the same name. `warn` is called once if moved backups are passed over, and for each trusted moved
-    backup that is yielded.
-    """
-    candidates = list(backups)
-
-    def verified(backup: StoredBackup, receipt: Receipt) -> Receipt | BaoBackupError:
-        try:
-            trust.verify(store, backup, receipt, candidates)
-        except _RECEIPT_ERRORS as error:
-            return error
-        return receipt
-
-    moved: list[tuple[StoredBackup, Receipt]] = []
-    warned = False
-    for backup in candidates:
-        try:
-            receipt = trust.read_receipt(store, backup.key)
-        except _RECEIPT_ERRORS as error:
-            yield backup, error
-            continue
-        if receipt.moved:
-            moved.append((backup, receipt))
-            continue
-        if moved and not warned:
-            warned = True
-            warn(describe_moved(moved[0][1], chosen=False))
-        yield backup, verified(backup, receipt)
-    for backup, receipt in moved:
-        result = verified(backup, receipt)
-        if result is receipt:
-            warn(describe_moved(receipt, chosen=True))
-        yield backup, result
-
-
-def require_valid_receipt(result: Receipt | BaoBackupError) -> Receipt:
-    """Return the receipt that `read_candidate_receipts` yielded, or raise the error that it yielded."""
-    if isinstance(result, BaoBackupError):
-        raise result
-    return result
 
 
 def complete_key(
@@ -285,33 +228,6 @@ def find_foreign_object(store: Readable, prefix: str, text: str) -> Stored | Non
     return None
 
 
-def find_newest(
-    store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
-) -> tuple[StoredBackup | None, list[str]]:
-    """Return the newest backup that matches its receipt, and why each newer candidate was rejected.
-
-    A backup whose receipt is archived is returned with `archived` set. Reads no snapshot. Raises
-    StorageError, and ReceiptVersionError for a receipt of a later release.
-    """
-    rejections: list[str] = []
-    for backup, result in read_candidate_receipts(
-        store, latest_candidates(backups, now), TrustCheck(trusted), lambda _warning: None
-    ):
-        try:
-            receipt = require_valid_receipt(result)
-        except ReceiptVersionError:
-            raise
-        except ObjectArchivedError:
-            return replace(backup, archived=True), rejections
-        except (VerificationError, ObjectNotFoundError) as error:
-            rejections.append(f"{backup.key} does not count: {error.why}")
-            continue
-        if receipt.size == backup.size:
-            return backup, rejections
-        rejections.append(f"{backup.key} has {backup.size} bytes, and its receipt says {receipt.size}")
-    return None, rejections
-
-
 def _select_by_keyword(
     store: Readable,
     backups: Sequence[StoredBackup],
@@ -321,59 +237,23 @@ def _select_by_keyword(
     now: datetime,
 ) -> tuple[StoredBackup, ...]:
     """Select the "latest", "oldest" or a "random" good backup. The tuple is empty if there is none."""
-    good = list(good_backups(backups))
-    readable = [backup for backup in good if not backup.archived]
-    if keyword != LATEST and readable and readable != good:
-        reporter.report(f"{keyword}: skipped {format_count(len(good) - len(readable), 'archived backup')}")
-        good = readable
-    if keyword == OLDEST:
-        good.reverse()
-    elif keyword == RANDOM:
-        random.shuffle(good)
 
     def warn(warning: str) -> None:
         reporter.report(f"warning: {warning}")
 
-    if keyword != LATEST:
-        return _first_trusted(store, good, trusted, warn) if trusted else tuple(good[:1])
-    selected = _select_latest(store, good, trusted, warn, now)
-    for chosen in selected:
-        fork = find_fork(store, chosen, backups)
-        for warning in (
-            *describe_skipped_newer(chosen, backups),
-            describe_missing_data(store, chosen, backups),
-            fork.warning if fork else "",
-        ):
-            if warning:
-                warn(warning)
-    return selected
-
-
-def _select_latest(
-    store: Readable,
-    good: Iterable[StoredBackup],
-    trusted: Sequence[PublicKey],
-    warn: Callable[[str], None],
-    now: datetime,
-) -> tuple[StoredBackup, ...]:
-    """Return a tuple with the newest trusted backup among `good`, or an empty tuple.
-
-    A backup that was moved here from another folder is the last resort. Without trusted keys, a backup with
-    an unreadable receipt qualifies too: the command that reads it reports the problem.
-    """
-    trust = TrustCheck(trusted)
-    for backup, result in read_candidate_receipts(store, good, trust, warn):
-        if not trusted:
-            return (backup,)
-        try:
-            receipt = require_valid_receipt(result)
-        except VerificationError as error:
-            _warn_of_invalid_receipt(backup, error, warn)
-        else:
-            trust.confirm(backup, receipt, warn, latest_at=now)
-            return (backup,)
-    trust.raise_if_skipped()
-    return ()
+    if keyword == LATEST:
+        latest = find_latest(store, backups, trusted, warn, now)
+        return (latest.backup,) if latest else ()
+    good = list(good_backups(backups))
+    readable = [backup for backup in good if not backup.archived]
+    if readable and readable != good:
+        reporter.report(f"{keyword}: skipped {format_count(len(good) - len(readable), 'archived backup')}")
+        good = readable
+    if keyword == OLDEST:
+        good.reverse()
+    else:
+        random.shuffle(good)
+    return _first_trusted(store, good, trusted, warn) if trusted else tuple(good[:1])
 
 
 def _first_trusted(
@@ -386,22 +266,16 @@ def _first_trusted(
     trust = TrustCheck(trusted)
     for backup in backups:
         try:
-            receipt = trust.read_receipt(store, backup.key)
-            trust.verify(store, backup, receipt, backups)
+            receipt = trust.read_trusted_receipt(store, backup, backups)
+        except UntrustedBackupError:  # `TrustCheck` reports all of those at once
+            continue
         except VerificationError as error:
-            _warn_of_invalid_receipt(backup, error, warn)
+            warn(f"skipped the backup {backup.key}: {error.why}")
         else:
             trust.confirm(backup, receipt, warn, latest_at=None)
             return (backup,)
     trust.raise_if_skipped()
     return ()
-
-
-def _warn_of_invalid_receipt(
-    backup: StoredBackup, error: VerificationError, warn: Callable[[str], None]
-) -> None:
-    if not isinstance(error, UntrustedBackupError):  # `TrustCheck` reports all of those at once
-        warn(f"skipped the backup {backup.key}: {error.why}")
 
 
 def backups_by_folder(store: Readable, prefix: str) -> dict[str, tuple[StoredBackup, ...]]:

@@ -8,7 +8,7 @@ from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.flows.catalog.find import find_newest
+from bao_backup.flows.catalog.latest import find_newest
 from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.storage.read import Readable
 

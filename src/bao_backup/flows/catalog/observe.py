@@ -14,7 +14,7 @@ from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.health.targets import ObservedTarget
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.flows.attestations.history import find_emptying_discard
-from bao_backup.flows.catalog.find import find_newest
+from bao_backup.flows.catalog.latest import find_newest
 from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.storage.read import map_concurrently, read_receipt
 from bao_backup.ports import Store

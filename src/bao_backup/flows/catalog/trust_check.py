@@ -38,23 +38,28 @@ class TrustCheck:
         #: The untrusted backups that the search asked for, in that order, by plain key.
         self.skipped: dict[str, UntrustedBackup] = {}
 
-    def read_receipt(self, store: Readable, key: str) -> Receipt:
-        """Read a backup's receipt, unless the check has it already. Raises like `read_receipt`."""
-        untrusted = self._untrusted.get((id(store), key))
-        return untrusted.receipt if untrusted else read_receipt(store, key)
-
-    def verify(
-        self, store: Readable, backup: StoredBackup, receipt: Receipt, backups: Iterable[StoredBackup]
-    ) -> None:
-        """Verify the signature of a backup's receipt. Raises like `verify_receipt_signature`.
+    def read_trusted_receipt(
+        self,
+        store: Readable,
+        backup: StoredBackup,
+        backups: Iterable[StoredBackup],
+        *,
+        verify_moved: bool = True,
+    ) -> Receipt:
+        """Read a backup's receipt, and verify its signature. Raises like `verify_receipt_signature`.
 
         `backups` are those of `store`, in the order of the search. Outdated keys reject hundreds in a row. So
-        the more backups were skipped, the more of the following ones are checked concurrently.
+        the more backups were skipped, the more of the following ones are checked concurrently. Without
+        `verify_moved`, the receipt of a moved backup is returned unverified.
         """
         entry = (id(store), backup.key)
-        if entry not in self._untrusted:
+        known = self._untrusted.get(entry)
+        receipt = known.receipt if known else read_receipt(store, backup.key)
+        if receipt.moved and not verify_moved:
+            return receipt
+        if known is None:
             if self._is_trusted(store, backup, receipt):
-                return
+                return receipt
             following = islice(dropwhile(lambda other: other.key != backup.key, backups), 1, None)
             count = min(len(self.skipped), _MAX_READ_AHEAD)
             self._read_ahead(store, islice(good_backups(following), count))
@@ -67,7 +72,7 @@ class TrustCheck:
     ) -> None:
         """End a search that found `chosen`, with one warning if it skipped untrusted backups.
 
-        `latest_at` is the current time if the user asked for "latest", and None if an older backup is wanted.
+        `latest_at` is the current time if the user asked for "latest", and None for "oldest" or "random".
         Raises like `require_current_keys`.
         """
         self.skipped.pop(plain_key(chosen.key), None)  # its copy in another target is trusted

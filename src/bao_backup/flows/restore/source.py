@@ -5,12 +5,11 @@ from collections.abc import Generator, Iterator, Sequence
 from bao_backup.core import shell
 from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.latest import is_taken_after
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.old_latest import old_latest_warnings
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.selection import describe_skipped_newer
 from bao_backup.core.documents.backup_url import matches_target, other_store_error
-from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import BackupUnexpectedError
 from bao_backup.core.errors.storage import (
@@ -31,7 +30,6 @@ from bao_backup.core.restore.backup_choice import (
     eligible_backups,
     is_in_folder,
     require_eligible_backups,
-    taken_too_late,
     taken_too_late_error,
 )
 from bao_backup.core.restore.compatibility import check_expected_backup
@@ -47,18 +45,14 @@ from bao_backup.flows.catalog.find import (
     complete_key,
     describe_nearby_folders,
     find_encryption_variant,
-    read_candidate_receipts,
-    require_valid_receipt,
 )
 from bao_backup.flows.catalog.hints import DocumentLookupHints, LookupHints
+from bao_backup.flows.catalog.latest import find_latest
 from bao_backup.flows.catalog.latest_checks import (
     ClusterReplacement,
     Fork,
-    describe_missing_data,
-    find_fork,
     find_replacement,
 )
-from bao_backup.flows.catalog.trust_check import TrustCheck
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.storage.read import Readable, needs_identity, read_receipt, snapshot_chunks
@@ -197,7 +191,7 @@ class BackupSource:
                     candidate_receipt = read_receipt(store, candidate.key)
                 except ObjectNotFoundError, ObjectArchivedError, VerificationError:
                     continue
-                if taken_too_late(choice, candidate_receipt):
+                if is_taken_after(candidate_receipt, choice.before):
                     continue
                 candidate_id = candidate_receipt.cluster.id
                 if candidate_id == cluster_id:
@@ -219,8 +213,7 @@ class BackupSource:
         BackupUnexpectedError for a recent loss in an unattended restore, and the cancellation's error.
         """
         choice = self._settings.choice
-        is_named = bool(choice.key) and not choice.key_is_latest
-        if backup.receipt is None or is_named or choice.cluster_id:
+        if backup.receipt is None or choice.key or choice.cluster_id:
             return ()
         if self._copies:
             targets = [SearchedTarget(target.store, target.backups) for target in self._copies.available]
@@ -398,7 +391,7 @@ class BackupSource:
                 raise other_store_error(choice.key, folder.prefix, folder.target)
             key = complete_key(self._source, folder.prefix, choice.key, self._trusted, self._context)
             return key, self._load_receipt(key)
-        return self._find_newest(folder)
+        return self._find_latest(folder)
 
     def _load_receipt(self, key: str) -> Receipt | None:
         """Read the receipt of a backup selected by key. Returns None if it is missing or unusable.
@@ -418,57 +411,25 @@ class BackupSource:
             self._warnings.append("the backup's receipt is archived, so only its own checksums were verified")
             return None
 
-    def _find_newest(self, location: BackupLocation) -> tuple[str, Receipt]:
-        """Return the key and receipt of the newest backup that matches the settings.
-
-        Backups with a damaged or untrusted receipt are skipped with a warning. Raises like `TrustCheck` if
-        the trusted keys are outdated, or if none fits.
-        """
+    def _find_latest(self, location: BackupLocation) -> tuple[str, Receipt]:
+        """Return the key and receipt of the backup that `latest` or `before` selects. Raises if none does."""
         choice = self._settings.choice
-        receipt_errors: list[BaoBackupError] = []
-        backups = build_catalog(self._source.list(location.prefix), location.prefix)
-        self._listing = backups
-        if not backups and (nearby := describe_nearby_folders(self._source, location.prefix)):
+        store = self._source
+        backups = self._listing = build_catalog(store.list(location.prefix), location.prefix)
+        if not backups and (nearby := describe_nearby_folders(store, location.prefix)):
             doing = f"find the newest good backup below {location.prefix}/"
             raise ObjectNotFoundError(doing, "there is no backup in this folder", hint=nearby)
-        newest_first = require_eligible_backups(choice, location.prefix, backups)
-        trust = TrustCheck(self._trusted)
-        latest_at = None if choice.before else self._context.clock.now()
-        for backup, receipt_or_error in read_candidate_receipts(
-            self._source, newest_first, trust, self._warnings.append
-        ):
-            if isinstance(receipt_or_error, UntrustedBackupError):
-                continue
-            try:
-                if self._trusted and isinstance(receipt_or_error, BaoBackupError):
-                    # This reports the failure as a trust error.
-                    receipt = require_signed_receipt(self._source, backup.key, self._trusted)
-                else:
-                    receipt = require_valid_receipt(receipt_or_error)
-            except ReceiptVersionError:
-                raise
-            except ObjectArchivedError as error:  # do not fall back to an older backup
-                tip = "" if self._trusted else f" (--key {shell.quote(backup.key)} needs no receipt)"
-                raise ObjectArchivedError(error.doing, f"{error.why}{tip}", hint=error.hint) from error
-            except (ObjectNotFoundError, VerificationError) as error:
-                tip = "" if self._trusted else f"; --key {shell.quote(backup.key)} restores it"
-                self._warnings.append(f"{backup.key} is newer, but was skipped: {error.why}{tip}")
-                receipt_errors.append(error.detached())
-                continue
-            if not taken_too_late(choice, receipt):
-                trust.confirm(backup, receipt, self._warnings.append, latest_at)
-                self._warnings += describe_skipped_newer(backup, backups, choice.before)
-                if missing_data_warning := describe_missing_data(self._source, backup, backups):
-                    self._warnings.append(missing_data_warning)
-                if fork := find_fork(self._source, backup, backups):
-                    self._warnings.append(fork.warning)
-                replacement = find_replacement(self._source, backup, backups, self._trusted, receipt)
-                self._reject_ambiguous_if_unattended(fork, replacement)
-                return backup.key, receipt
-            self._context.reporter.report(
-                f"{backup.key} was skipped: its run was late, and took it after the requested time"
-            )
-        trust.raise_if_skipped()
-        if receipt_errors:
-            raise receipt_errors[0]
-        raise taken_too_late_error(choice, location.prefix)
+        require_eligible_backups(choice, location.prefix, backups)
+        now = self._context.clock.now()
+        latest = find_latest(store, backups, self._trusted, self._warnings.append, now, choice.before)
+        if latest is None:
+            raise taken_too_late_error(choice, location.prefix)
+        backup = latest.backup
+        try:
+            receipt = latest.receipt or read_receipt(store, backup.key)
+        except ObjectArchivedError as error:
+            why = f"{error.why} (--key {shell.quote(backup.key)} needs no receipt)"
+            raise ObjectArchivedError(error.doing, why, hint=error.hint) from error
+        replacement = find_replacement(store, backup, backups, self._trusted, receipt)
+        self._reject_ambiguous_if_unattended(latest.fork, replacement)
+        return backup.key, receipt

@@ -5,7 +5,7 @@ the fallbacks, decide what it is. Any other target serves only as a failover for
 a digest that an authoritative target confirms.
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, suppress
 from datetime import datetime
 from itertools import islice
@@ -13,20 +13,19 @@ from typing import NamedTuple
 
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.latest import Candidate, choose_latest
 from bao_backup.core.catalog.listing import find_forms, is_broken
 from bao_backup.core.catalog.name_matching import find_backups, is_id_prefix, parse_backup_path
-from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, display_id, is_encrypted, plain_key
+from bao_backup.core.catalog.names import display_id, is_encrypted, plain_key
 from bao_backup.core.catalog.receipt import Fingerprint, Receipt
 from bao_backup.core.catalog.selection import (
-    CLOCK_TOLERANCE,
     Selection,
     describe_fault,
-    describe_moved,
     describe_skipped_newer,
     latest_candidates,
 )
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import (
     ArchiveError,
     DecryptedDiffersError,
@@ -37,6 +36,7 @@ from bao_backup.core.errors.verification import (
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.catalog.find import LATEST, find_foreign_object, require_single_match
 from bao_backup.flows.catalog.hints import LookupHints
+from bao_backup.flows.catalog.latest import INACCESSIBLE_ERRORS
 from bao_backup.flows.catalog.latest_checks import (
     ClusterReplacement,
     Fork,
@@ -84,8 +84,8 @@ class Lookup:
     ) -> FailoverCopies | None:
         """Find the backup that `key` names. For "latest", `before` limits the time.
 
-        Without `failover`, a broken copy is never replaced. Checks need that, since their verdict is about
-        that copy.
+        Without `failover`, a named copy is never replaced, nor is one that fails while it is read. Checks
+        need that, since their verdict is about that copy. "latest" is the same backup either way.
 
         Returns None if the caller should search the primary target alone, which yields either another tool's
         snapshot or an error that describes its backups. Raises the primary target's error if it is
@@ -101,43 +101,39 @@ class Lookup:
             self._raise_if_unavailable_or_elsewhere(key, before)
         return copies
 
-    def find_latest(self, before: datetime | None = None, *, failover: bool = True) -> FailoverCopies | None:
-        """Find the newest good backup in the authoritative targets, no later than `before` if it is given.
+    def find_latest(
+        self,
+        before: datetime | None = None,
+        *,
+        failover: bool = True,
+        among: Container[str] | None = None,
+    ) -> FailoverCopies | None:
+        """Find "latest" in the authoritative targets, no later than `before` if it is given.
 
-        A backup that was moved from another folder is chosen only if there is no other. Raises like
-        `TrustCheck` if the trusted keys are outdated, or if none fits.
+        `among` limits the search to these plain keys, whatever their class. Raises like `TrustCheck` if the
+        trusted keys are outdated, or if none fits.
         """
         self._trust = TrustCheck(self._trusted)  # what an earlier search skipped does not count
-        all_backups = _unique_backups(self.targets.wait_for(self.targets.authoritative))
+        listed = _unique_backups(self.targets.wait_for(self.targets.authoritative))
+        all_backups = [copy for copy in listed if among is None or plain_key(copy.backup.key) in among]
+        originals = {copy.backup.key: copy for copy in all_backups}
+        choices: dict[str, _Choice] = {}
+
+        def check(backup: StoredBackup, _last_resort: bool) -> Candidate | None:
+            if choice := self._choose_usable_copy(originals[backup.key], failover=failover):
+                choices[backup.key] = choice
+                return Candidate(backup, choice.copy.receipt)
+            return None
+
         now = self._context.clock.now()
-        until = now + CLOCK_TOLERANCE
-        if before is not None:
-            until = min(before, until)
-        newest_moved = None
-        for original in all_backups:
-            backup = original.backup
-            if backup.kind in EXPLICIT_ONLY_KINDS or backup.misdated or backup.taken > until:
-                continue
-            choice = self._choose_usable_copy(original, failover=failover)
-            if choice is None:
-                continue
-            receipt = choice.copy.receipt
-            # A run may wait for a leader, so its data may be newer than its name.
-            if before and receipt and receipt.taken and receipt.taken > before:
-                continue
-            if not (receipt and receipt.moved):
-                break
-            newest_moved = newest_moved or (choice, receipt)
-        else:
-            choice = newest_moved[0] if newest_moved else None
-        if choice is None:
+        backups = [copy.backup for copy in all_backups]
+        chosen = choose_latest(backups, check, self.targets.warn, now, before, any_class=among is not None)
+        if chosen is None:
             self._raise_if_only_untrusted(before)
             return None
-        if receipt := choice.copy.receipt:
-            self._trust.confirm(choice.original.backup, receipt, self.targets.warn, None if before else now)
-        if newest_moved:
-            moved_choice, moved_receipt = newest_moved
-            self.targets.warn(describe_moved(moved_receipt, chosen=choice is moved_choice))
+        choice = choices[chosen.backup.key]
+        if chosen.receipt:
+            self._trust.confirm(chosen.backup, chosen.receipt, self.targets.warn, now)
         self._warn_about_better_backups(choice.original, all_backups, before)
         alternatives = (
             self._failover_copies(choice.original, by_name=False, exclude=choice.copy) if failover else ()
@@ -252,7 +248,6 @@ class Lookup:
         storage_error = None
         is_untrusted = False
         fault = CopyFault(describe_fault(backup), repairable=True)
-        alternatives = self._failover_copies(original, by_name=False) if failover else iter(())
         if backup.good:
             try:
                 receipt = self._read_trusted_receipt(original)
@@ -265,14 +260,13 @@ class Lookup:
                 fault = CopyFault(error.why)
                 storage_error = error
             else:
-                # A wrong size is damage. Reading the original records that, and then fails over.
-                if receipt.size == backup.size or not failover or next(alternatives, None):
-                    return _Choice(original, original._replace(receipt=receipt))
-                fault = CopyFault(f"it has {backup.size} bytes, and its receipt says {receipt.size}")
-        if copy := next(alternatives, None):
+                # Even with a wrong size: reading the original records the damage, and then fails over.
+                return _Choice(original, original._replace(receipt=receipt))
+        may_switch = failover or storage_error is None
+        if may_switch and (copy := next(self._failover_copies(original, by_name=False), None)):
             return _Choice(original, copy, fault)
-        if isinstance(storage_error, ObjectArchivedError) and not self._trusted:
-            return _Choice(original, original)  # the reader says how to thaw it
+        if isinstance(storage_error, INACCESSIBLE_ERRORS) and not self._trusted:
+            return _Choice(original, original)
         if storage_error is not None:
             raise storage_error  # the caller did not ask for an older backup
         if backup.good and not is_untrusted:  # `describe_skipped_newer` and `TrustCheck` report the others
@@ -350,10 +344,16 @@ class Lookup:
         return report_long_wait(self._context.reporter, lambda: waiting_for)
 
     def _describe_newer_elsewhere(self, chosen: StoredBackup, before: datetime | None) -> str:
-        """Return a warning if a copy-only target has a newer backup than `chosen`, and "" otherwise."""
+        """Return a warning if only a copy-only target has a newer good backup than `chosen`, or else ""."""
         others = self.targets.copy_only
         latest_copies = self._match_per_target(self.targets.wait_briefly(others), LATEST, before)
-        newer = [copy for copy in latest_copies if copy.backup.taken > chosen.taken]
+        authoritative = self.targets.wait_for(self.targets.authoritative)
+        newer = [
+            copy
+            for copy in latest_copies
+            if copy.backup.taken > chosen.taken
+            if not any(original.backup.good for original in _find_copies(copy.backup.key, authoritative))
+        ]
         if pending := self._describe_pending(others):
             # Not a warning: a healthy store may exceed the grace period, and warnings notify users.
             self._context.reporter.report(pending)
@@ -361,12 +361,6 @@ class Lookup:
             return ""
         name = newer[0].target.name
         key = newer[0].backup.key
-        # A check uses no failover, so it skips a broken backup even if its copy is good.
-        for original in _find_copies(key, self.targets.wait_for(self.targets.authoritative)):
-            if is_broken(original.backup) and (
-                repair := self.describe_repair(original.backup.key, original.target.name)
-            ):
-                return f"{original.backup.key} is damaged or lost, and {repair}"
         return (
             f"the target {name} has a newer backup, {key}, but only the primary and the fallback targets "
             f"decide what is latest; {self._hints.read_from(name)}"
@@ -470,9 +464,7 @@ class Lookup:
         with report_long_wait(
             self._context.reporter, lambda: f"the target {target.name} to send the receipt of {key}"
         ):
-            receipt = self._trust.read_receipt(target.store, key)
-            self._trust.verify(target.store, copy.backup, receipt, target.backups)
-        return receipt
+            return self._trust.read_trusted_receipt(target.store, copy.backup, target.backups)
 
     def _trusted_receipt_or_none(self, copy: BackupCopy) -> Receipt | None:
         with suppress(VerificationError, StorageError):

@@ -1,30 +1,29 @@
 """Lists which backups the unseal keys of the last `prove` open, by comparing key generations."""
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from bao_backup.cli.selection.target import SelectedBackups
 from bao_backup.core.attestations.opened import OpenedBackup
-from bao_backup.core.catalog.backups import KeysState
+from bao_backup.core.catalog.backups import KeysState, StoredBackup
 from bao_backup.core.catalog.names import display_id
-from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.storage import ObjectArchivedError
 from bao_backup.core.formatting import format_age, format_time
 from bao_backup.core.snapshot.contents import Inventory
 from bao_backup.core.verify.levels import Level
 from bao_backup.flows.attestations.key_proof import evaluate_keys, find_last_prove_result
 from bao_backup.flows.storage.read import read_receipt
-from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.terminal.output import print_json, print_message, print_table
 
 #: How many digits of a generation are printed: enough to distinguish generations.
 _GENERATION_DIGITS = 12
 
 
-def print_key_generations(selected: SelectedBackups, selection: Selection, output: str) -> None:
+def print_key_generations(selected: SelectedBackups, backups: Sequence[StoredBackup], output: str) -> None:
     """Print the backups with their key generations, and whether the keys of the last `prove` open them."""
     last_opened = find_last_prove_result(selected.store, selected.backups(), selected.trusted)
     rows = []
-    for backup in selection.apply(with_real_times(selected.store, selected.backups(), selection)):
+    for backup in backups:
         inventory = Inventory(entries=0, size=0)
         try:
             if backup.proven:

@@ -3,7 +3,6 @@
 import dataclasses
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime
-from itertools import islice
 from typing import Any, NamedTuple
 
 import click
@@ -24,27 +23,30 @@ from bao_backup.cli.selection.target import (
     nested_target_urls,
     open_target,
     select_backups,
+    trusted_keys_by_cluster,
 )
 from bao_backup.cli.selection.target_root import resolve_target_root
 from bao_backup.core import shell
 from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import age_sort_key, build_cluster_catalogs
-from bao_backup.core.catalog.names import display_id, parse_attestation_keys, plain_key
-from bao_backup.core.catalog.selection import Selection, find_slot_duplicates, good_backups
+from bao_backup.core.catalog.names import EXPLICIT_ONLY_KINDS, display_id, parse_attestation_keys, plain_key
+from bao_backup.core.catalog.selection import Selection, find_slot_duplicates
 from bao_backup.core.catalog.unsigned import is_signed
 from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.formatting import format_age, format_count, format_size, format_time
 from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE
 from bao_backup.core.verify.levels import Level
 from bao_backup.executor.targets.enclosing import location_url
-from bao_backup.flows.catalog.find import LATEST, describe_nearby_folders, read_candidate_receipts
-from bao_backup.flows.catalog.trust_check import TrustCheck
+from bao_backup.flows.catalog.find import LATEST, describe_nearby_folders
+from bao_backup.flows.catalog.latest import find_latest
 from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.retention.holds import describe_loss
 from bao_backup.flows.storage.long_wait import report_long_wait
+from bao_backup.flows.storage.read import map_concurrently
 from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.targets.listings import ListedTarget
 from bao_backup.flows.targets.lookup import Lookup
@@ -54,6 +56,7 @@ from bao_backup.terminal.output import (
     print_json,
     print_message,
     print_table,
+    print_warnings,
 )
 from bao_backup.terminal.progress import LogReporter
 
@@ -134,10 +137,9 @@ def list_command(  # noqa: PLR0913 - one for each option
         selection,
         proven=None if backup_state is None else backup_state != "unproven",
         limit=limit,
-        latest=latest,
     )
     if others:
-        if keys or not selection.is_all:
+        if keys or latest or not selection.is_all:
             why = "--others cannot be combined with filters or --keys"
             raise ConfigurationError("select backups", why, hint="omit the other options")
         print_foreign_snapshots(open_target(source), output)
@@ -145,21 +147,25 @@ def list_command(  # noqa: PLR0913 - one for each option
         if keys:
             hint = "name one with --cluster"
             raise ConfigurationError("select backups", "--keys works for one cluster only", hint=hint)
-        _list_all_clusters(source, selection, output)
+        _list_all_clusters(source, selection, output, latest=latest)
     elif keys:
-        print_key_generations(select_backups(source), selection, output)
+        selected = select_backups(source)
+        selected = dataclasses.replace(
+            selected, listed=with_real_times(selected.store, selected.backups(), selection)
+        )
+        print_key_generations(selected, _apply_selection(selected, selection, latest=latest), output)
     else:
-        _list_cluster(source, selection, output)
+        _list_cluster(source, selection, output, latest=latest)
 
 
-def _list_cluster(source: ClusterSelection, selection: Selection, output: str) -> None:
+def _list_cluster(source: ClusterSelection, selection: Selection, output: str, *, latest: bool) -> None:
     selected = select_backups(source, tiers=True)
     if lookup := open_lookup(source, selected, tiers=True):
-        _list_across_targets(lookup, selected, selection, output)
+        _list_across_targets(lookup, selected, selection, output, latest=latest)
         return
     with report_long_wait(LogReporter(), lambda: f"{selected.target.location} to list the backups"):
         all_backups = with_real_times(selected.store, selected.backups(), selection)
-    backups = _apply_selection(all_backups, selection, selected.store)
+    backups = _apply_selection(dataclasses.replace(selected, listed=all_backups), selection, latest=latest)
     if sharing := describe_shared_folder(selected.store, find_slot_duplicates(all_backups)):
         print_message(f"warning: {sharing}")
     if not all_backups:
@@ -184,20 +190,30 @@ def _list_cluster(source: ClusterSelection, selection: Selection, output: str) -
 
 
 def _apply_selection(
-    backups: Sequence[StoredBackup], selection: Selection, store: Store
+    selected: SelectedBackups, selection: Selection, *, latest: bool
 ) -> Sequence[StoredBackup]:
-    """Return the selected backups. --latest reads receipts, to detect moved backups."""
-    if not selection.latest:
-        return selection.apply(backups)
-    good = good_backups(filter(selection.matches, backups), any_class=selection.kind is not None)
-    candidates = read_candidate_receipts(
-        store, good, TrustCheck(()), lambda warning: print_message(f"warning: {warning}")
+    """Return the cluster's backups in one target that match, or only the "latest" of them."""
+    if not latest:
+        return selection.apply(selected.backups())
+    found = find_latest(
+        selected.store,
+        _matching_for_latest(selected.backups(), selection),
+        selected.trusted,
+        lambda warning: print_warnings([warning]),
+        datetime.now(UTC),
+        any_class=True,
     )
-    return [backup for backup, _ in islice(candidates, 1)]
+    return [found.backup] if found else []
+
+
+def _matching_for_latest(backups: Iterable[StoredBackup], selection: Selection) -> list[StoredBackup]:
+    """Return the backups that --latest chooses from. Safety backups and break-glass copies need --class."""
+    matching = filter(selection.matches, backups)
+    return [backup for backup in matching if selection.kind or backup.kind not in EXPLICIT_ONLY_KINDS]
 
 
 def _list_across_targets(
-    lookup: Lookup, selected: SelectedBackups, selection: Selection, output: str
+    lookup: Lookup, selected: SelectedBackups, selection: Selection, output: str, *, latest: bool
 ) -> None:
     """Print one cluster's backups in all of its targets.
 
@@ -206,7 +222,7 @@ def _list_across_targets(
     """
     targets = lookup.targets
     # Plain --latest means the "latest" of other commands, and waits only for the targets that they do.
-    is_latest = selection == Selection(latest=True)
+    is_latest = latest and selection.is_all
     newest = lookup.find_latest() if is_latest else None
     available = targets.wait_for(targets.authoritative if newest else targets.names)
     if newest:
@@ -217,11 +233,14 @@ def _list_across_targets(
         print_message(f"neither the primary target nor a fallback has a good backup, but {hint}")
     now = datetime.now(UTC)
     copies = _group_copies(available)
-    if selection.latest:
+    if latest:
         authoritative = {target.name for target in available if target.authoritative}
         copies = {key: by_target for key, by_target in copies.items() if authoritative & by_target.keys()}
     all_backups = sorted(_first_copies(copies, available, selection), key=age_sort_key, reverse=True)
-    if not is_latest:
+    if latest and not is_latest:
+        matching = _matching_for_latest(all_backups, selection)
+        newest = lookup.find_latest(among={plain_key(backup.key) for backup in matching})
+    if not latest:
         backups = selection.apply(all_backups)
     elif newest:
         backups = with_real_times(newest.current.target.store, [newest.current.backup], selection)
@@ -284,7 +303,7 @@ def _print_restore_note(store: Store, backups: Sequence[StoredBackup]) -> None:
         print_message(loss)
 
 
-def _list_all_clusters(source: ClusterSelection, selection: Selection, output: str) -> None:
+def _list_all_clusters(source: ClusterSelection, selection: Selection, output: str, *, latest: bool) -> None:
     if source.target is not None and source.cluster is not None:
         why = "--cluster names one cluster, and --all-clusters means all"
         raise ConfigurationError("choose clusters", why, hint="omit one of them")
@@ -296,12 +315,27 @@ def _list_all_clusters(source: ClusterSelection, selection: Selection, output: s
         clusters = build_cluster_catalogs(
             target.objects(select_backups(root_source).prefix), target.path_prefix
         )
-    listed = [
-        ListedBackup(cluster.namespace, cluster.cluster, backup)
+    by_name = {
+        f"{cluster.namespace}/{cluster.cluster}": cluster
         for cluster in clusters
         if cluster.path_prefix == target.path_prefix
-        for backup in selection.apply(with_real_times(target.store, cluster.backups, selection))
-    ]
+    }
+    trusted = trusted_keys_by_cluster(source, by_name) if latest else {}
+
+    def select(name: str) -> list[ListedBackup]:
+        cluster = by_name[name]
+        backups = with_real_times(target.store, cluster.backups, selection)
+        selected = SelectedBackups(
+            target, cluster.namespace, cluster.cluster, trusted=trusted.get(name, ()), listed=backups
+        )
+        try:
+            chosen = _apply_selection(selected, selection, latest=latest)
+        except VerificationError as error:  # it concerns only this cluster
+            print_warnings([f"{name} has no latest backup: {error.why}"])
+            return []
+        return [ListedBackup(cluster.namespace, cluster.cluster, backup) for backup in chosen]
+
+    listed = [entry for entries in map_concurrently(select, list(by_name)).values() for entry in entries]
     backups = [entry.backup for entry in listed]
     if output == "json":
         print_json(
