@@ -331,6 +331,7 @@ def test_data_lost_by_a_restore_raises_one_inventory_alert_until_it_is_accepted(
     """One alert covers all targets. The first backup after `accept` resolves it."""
     Story(crontab.command, server, crontab.world).restore()
     crontab.backup()
+    del crontab.believes["ClusterRestored", PRIMARY]  # it is sent once, and has no end
     ((key, notice),) = crontab.believes.items()
     assert (key, "do not undo the restore" in notice["remedy"]) == (("InventoryDropped", PRIMARY), True)
     assert crontab.command("accept", notice["message"].split()[0]).code == 0

@@ -525,7 +525,7 @@ def test_restoring_an_encrypted_file_into_a_new_target_requires_encrypt_to(
     refused = command(*restore, config=None)
     assert (refused.code, "--encrypt-to" in refused.error_line, list(new.rglob("*.snap*"))) == (4, True, [])
     assert command(*restore, "--encrypt-to", anna.recipient, config=None).code == 0
-    assert {file.name.partition(".")[2] for file in new.rglob("*.snap*")} == {"snap.age", "snap.age.json"}
+    assert {file.name.partition(".")[2] for file in new.glob("*/*/*.snap*")} == {"snap.age", "snap.age.json"}
 
 
 @pytest.mark.system

@@ -72,7 +72,8 @@ def test_restore_warns_of_the_data_loss_and_later_reports_name_it_as_the_cause(s
     result = story.back_up().json
     name = result["key"].rpartition("/")[2]
     cause = f"{RESTORE_CAUSE_PHRASE} of {story.before.rpartition('/')[2]}"
-    assert (result["shrunk"], cause in result["warnings"][0]) == (name, True)
+    assert (result["shrunk"], cause in result["warnings"][1]) == (name, True)
+    assert result["restores"] == result["warnings"][:1]
     (finding,) = command("health", "--output", "json").json["clusters"][0]["findings"]
     assert (finding["code"], cause in finding["message"]) == ("InventoryDropped", True)
     assert finding["remedy"].startswith("do not undo the restore")
