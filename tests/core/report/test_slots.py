@@ -53,7 +53,7 @@ def days_of(missed):
         pytest.param(DAILY, [0, 1, 1.4], [], [], id="one more by hand"),
         pytest.param(DAILY, [0, 2, 2.4], [1], [0], id="a missed slot"),
         pytest.param(DAILY, [-5, -3, 0], [-4, -2, -1], [-5, -3], id="two gaps"),
-        pytest.param(DAILY, [0, 1.2], [], [0], id="hours late"),
+        pytest.param(DAILY, [0, 1.2], [1], [0], id="hours late"),
         pytest.param(DAILY | {"jitter_seconds": 5 * 3600}, [0, 1.2], [], [], id="within the jitter"),
         pytest.param(WEEKDAYS, [-3, 0, 1], [], [], id="a weekend"),
         pytest.param(WEEKDAYS, [-3, 0, 1, 3, 4], [2], [1], id="a missed Wednesday is shorter than a weekend"),
@@ -66,6 +66,12 @@ def days_of(missed):
 def test_missed_slots_and_breaches_follow_the_schedule_and_the_objective(fields, days, missed, breaches):
     slots, late = judge(backups_of(days), fields)
     assert (days_of(slots), late) == (missed, breaches)
+
+
+def test_a_night_is_listed_although_somebody_took_a_backup_by_hand_the_next_day():
+    backups = backups_of([0, 1.4, 2])
+    (slots,), _ = judge(backups, DAILY)
+    assert (slots.first, slots.late_until) == (MONDAY + DAY, backups[1].taken)
 
 
 def test_of_the_gaps_before_the_period_only_the_last_counts_and_only_with_its_later_slots():

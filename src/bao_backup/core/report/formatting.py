@@ -8,6 +8,7 @@ from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.formatting import format_count, format_size, format_time, humanize_duration
 from bao_backup.core.report.audit import Audit
 from bao_backup.core.report.report import RecoveryPoint, Report, ReportedBackup, ReportedCheck
+from bao_backup.core.report.slots import MissedSlots
 
 SIGNATURES_UNCHECKED = "not checked: no trusted key was given"
 _UNREAD_BYTES = (
@@ -47,7 +48,7 @@ def describe_missed_slots(audit: Audit) -> str:
     if audit.missed_slots is None or audit.spec is None:
         return "Not assessed: that needs a document, a backup, and every target that takes backups."
     days = {slots.first.date() for slots in audit.missed_slots}
-    summary = f"Slots have no backup on {format_count(len(days), 'day')}" if days else "None"
+    summary = f"Slots have no backup, or a late one, on {format_count(len(days), 'day')}" if days else "None"
     return f"{summary}, by today's schedule ({audit.spec.schedule}) and since the oldest known backup."
 
 
@@ -68,10 +69,16 @@ def missed_slot_rows(audit: Audit) -> list[tuple[str, ...]]:
         (
             f"{slots.first:%Y-%m-%d}",
             f"{slots.first:%H:%M}" + (f" to {slots.last:%H:%M}" if slots.last > slots.first else ""),
-            "no backup" if slots.recorded else "not known: its backup may have been deleted",
+            _describe_miss(slots),
         )
         for slots in reversed(audit.missed_slots or ())
     ]
+
+
+def _describe_miss(slots: MissedSlots) -> str:
+    if not slots.recorded:
+        return "not known: its backup may have been deleted"
+    return f"no backup until {format_time(slots.late_until)}" if slots.late_until else "no backup"
 
 
 def restore_rows(audit: Audit) -> list[tuple[str, ...]]:

@@ -28,12 +28,14 @@ class Gap(NamedTuple):
 
 
 class MissedSlots(Value, frozen=True, kw_only=True):
-    """Consecutive slots of one day (UTC) that have no receipt."""
+    """Consecutive slots of one day (UTC) that have no receipt, or one slot whose backup came late."""
 
     first: Moment
     last: Moment
     #: See `Gap.recorded`.
     recorded: bool
+    #: When a backup followed before the next slot, though after this one was overdue.
+    late_until: Moment | None = None
 
 
 def find_gaps(backups: Sequence[ReportedBackup], cluster_id: str, now: datetime) -> list[Gap]:
@@ -67,18 +69,26 @@ def find_missed_slots(
     """Yield the missed slots of the report period, oldest first. A backup fills the last slot before it."""
     schedule = Schedule.parse(spec.schedule, spec.time_zone)
     for gap in gaps:
-        first = schedule.next_after(max(gap.start, since))
+        start = max(gap.start, since)
+        grace = _schedule_deadline(spec, gap.start) - schedule.next_after(gap.start)
         if gap.end is None:  # a slot is missed once its backup is overdue
-            until = now - (_schedule_deadline(spec, gap.start) - schedule.next_after(gap.start))
-        elif schedule.next_after(first) <= gap.end:
-            until = (schedule.latest_between(first, gap.end) or first) - timedelta.resolution
-        else:
-            continue
-        while first <= until:
-            end_of_day = datetime.combine(first, time.max, UTC)
-            last = schedule.latest_between(first, min(until, end_of_day)) or first
-            yield MissedSlots(first=first, last=last, recorded=gap.recorded)
-            first = schedule.next_after(last)
+            yield from _split_by_day(schedule, start, now - grace, recorded=True)
+        elif filled := schedule.latest_between(start, gap.end):
+            yield from _split_by_day(schedule, start, filled - timedelta.resolution, recorded=gap.recorded)
+            if gap.end > filled + grace:
+                yield MissedSlots(first=filled, last=filled, recorded=gap.recorded, late_until=gap.end)
+
+
+def _split_by_day(
+    schedule: Schedule, after: datetime, until: datetime, *, recorded: bool
+) -> Iterator[MissedSlots]:
+    """Yield the slots in (after, until] as missed, with one entry for each day."""
+    first = schedule.next_after(after)
+    while first <= until:
+        end_of_day = datetime.combine(first, time.max, UTC)
+        last = schedule.latest_between(first, min(until, end_of_day)) or first
+        yield MissedSlots(first=first, last=last, recorded=recorded)
+        first = schedule.next_after(last)
 
 
 def find_breaches(gaps: Sequence[Gap], spec: BackupSpec, since: datetime) -> list[tuple[datetime, datetime]]:
