@@ -11,6 +11,7 @@ from bao_backup.cli.remedies import RemedyCompleter
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.health.finding import Code, build_finding
 from bao_backup.core.health.fleet import ClusterHealth, Fleet
+from bao_backup.core.restore.records import ANNOUNCED_WITHIN
 from bao_backup.managers.health_board import HealthBoard
 
 STALE = (("ns/a", build_finding(Code.STALE_STANDBYS, START, "restart the standbys b", subject="back")),)
@@ -75,6 +76,10 @@ def test_a_manager_announces_each_restore_once_even_if_only_their_times_differ()
         (notice.code, notice.message) for message in scene.inboxes["ops"] for notice in message.notices
     ]
     assert notices == [(Code.CLUSTER_RESTORED, f"restored at {time}") for time in ("01:10", "02:10")]
+    assert [run.warnings for run in world.status.run_warnings] == [("restored at 02:10",)]
+    world.until(world.wake)
+    world.finish(after=ANNOUNCED_WITHIN)
+    world.settle()
     assert world.status.run_warnings == ()
 
 

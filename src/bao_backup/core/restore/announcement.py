@@ -4,7 +4,7 @@ A restore itself notifies nobody, since a rehearsal is the same command. A backu
 """
 
 from collections.abc import Sequence
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
@@ -16,12 +16,10 @@ from bao_backup.core.catalog.names import (
     restore_record_key,
 )
 from bao_backup.core.formatting import format_time
-from bao_backup.core.restore.records import RecordedRestore
+from bao_backup.core.restore.records import ANNOUNCED_WITHIN, RecordedRestore
 from bao_backup.core.snapshot.contents import Server
 from bao_backup.core.storage.objects import Stored
 
-#: A restore that is this much older than the previous backup is no news, whoever has heard of it.
-_MAX_AGE = timedelta(days=7)
 _MAX_WORD_LENGTH = 100
 
 
@@ -37,7 +35,7 @@ def recent_records(
     return {
         name: stored_at[restore_record_key(name)]
         for name in names
-        if previous is None or name.moment >= previous.taken - _MAX_AGE
+        if previous is None or name.moment >= previous.taken - ANNOUNCED_WITHIN
     }
 
 

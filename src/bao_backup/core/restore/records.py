@@ -5,7 +5,7 @@ that left no safety backup. `docs/reference/formats.md` has the format.
 """
 
 from collections.abc import Collection, Iterable
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Literal, NamedTuple
 
 import msgspec
@@ -26,6 +26,8 @@ from bao_backup.core.values import Value
 MAX_RECORD_BYTES = 64 * 1024
 #: Retention keeps this many records of each event, whatever their age: a document may stay in Git for years.
 KEPT_RECORDS = 200
+#: After this time a restore is no news, whoever has heard of it. A weekly copy must fit in.
+ANNOUNCED_WITHIN = timedelta(days=14)
 
 
 class RestoreRecord(Value, frozen=True, kw_only=True, omit_defaults=False):

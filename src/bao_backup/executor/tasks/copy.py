@@ -37,6 +37,7 @@ from bao_backup.executor.targets.copy_plan import (
 )
 from bao_backup.executor.targets.copy_route import (
     RouteOutcome,
+    SourceRole,
     describe_skipped,
     execute_route,
     list_backups,
@@ -45,6 +46,7 @@ from bao_backup.executor.targets.selected import OpenTarget
 from bao_backup.executor.tasks import prune
 from bao_backup.executor.tasks.verdicts import result_from_verdicts
 from bao_backup.flows.attestations.history import find_emptying_discard
+from bao_backup.flows.attestations.restores import hand_over_restores
 from bao_backup.flows.catalog.unmanaged import read_cluster_id
 from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.retention.plan import JustifiedPlan
@@ -131,6 +133,8 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
     error = next((outcome.error for outcome in outcomes if outcome.error), planned.error)
     if error is None and handed_over and rules and rules.prunes:
         error = _prune_destination(request, rules, copies, planned.sources, context)
+    if error is None and rules:
+        _hand_over_restores(request, planned, context)
     damaged = None if error else count_damaged(copies)
     warnings = [*planned.warnings, *(warning for outcome in outcomes for warning in outcome.warnings)]
     missing_lock = None
@@ -162,6 +166,20 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
         ),
         lock_missing=missing_lock is not None,
     )
+
+
+def _hand_over_restores(request: CopyRequest, planned: CopyPlan, context: RunContext) -> None:
+    """If one end of the copy is the primary target, give it the other end's restore records."""
+    source, destination = request.selected.store, request.destination.store
+    prefix = request.selected.prefix
+    now = context.clock.now()
+    try:
+        if request.repairs_primary:
+            hand_over_restores(source, planned.sources[0].backups, destination, prefix, now)
+        elif request.role is SourceRole.PRIMARY and not request.into_primary:
+            hand_over_restores(destination, planned.copies, source, prefix, now)
+    except StorageError as error:  # the copies are complete, and the next run tries again
+        context.reporter.report(f"cannot copy the restore records into the primary target: {error.why}")
 
 
 def _find_failed_guarantee(

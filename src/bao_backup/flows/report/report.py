@@ -13,14 +13,11 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import (
     HistoryName,
-    RestoreEvent,
     attestation_key,
     history_key,
     parse_attestation_keys,
     parse_history_key,
-    parse_restore_record_keys,
     restore_record_key,
-    restore_records_folder,
 )
 from bao_backup.core.catalog.selection import Selection, good_backups
 from bao_backup.core.errors.verification import UntrustedBackupError
@@ -37,7 +34,7 @@ from bao_backup.core.report.report import (
 from bao_backup.core.restore.records import RecordedRestore
 from bao_backup.core.retention.holds import MARKS_BY_RELEASE, Release
 from bao_backup.flows.attestations.history import HistoryEntryStore, read_history_record
-from bao_backup.flows.attestations.restores import read_restores
+from bao_backup.flows.attestations.restores import list_restores, read_restores
 from bao_backup.flows.attestations.statements import read_attestation
 from bao_backup.flows.report.examine import REJECTION_ERRORS, Examiner
 from bao_backup.flows.retention.holds import read_holds, read_releases
@@ -129,12 +126,8 @@ class ReportFlow:
 
     def read_restores(self, prefix: str) -> dict[str, RecordedRestore]:
         """Read the restore records of the report period, by their keys. Raises StorageError."""
-        keys = [stored.key for stored in self._store.list(restore_records_folder(prefix))]
-        names = parse_restore_record_keys(keys, prefix, RestoreEvent.SUCCEEDED)
-        in_period = [name for name in names if name.moment >= self._since.replace(microsecond=0)]
-        return dict(
-            zip(map(restore_record_key, in_period), read_restores(self._store, in_period), strict=True)
-        )
+        names = list_restores(self._store, prefix, self._since)
+        return dict(zip(map(restore_record_key, names), read_restores(self._store, names), strict=True))
 
     def _read_releases(
         self, prefix: str, keys: Iterable[str]

@@ -179,18 +179,40 @@ def test_a_restore_into_a_documents_empty_target_is_announced_by_its_first_backu
     assert len(announcements(hook)) == 1
 
 
-@pytest.mark.parametrize("options", [(), ("--target-name", "offsite")], ids=["found", "named"])
-def test_without_the_primary_target_the_one_that_supplies_the_backup_gets_the_record(
-    site, monkeypatch, options
-):
+def lose_primary(site, **fields):
+    """Give the document the target `offsite`, which has the backup, and unmount the primary one."""
     offsite = site.world.target.rename(site.world.folder / "offsite")
     (document,) = yaml.safe_load_all(site.world.config.read_text())
     target = {"provider": "file", "path": str(offsite)}
-    document["spec"]["backup"]["secondaryTargets"] = [{"name": "offsite", "target": target}]
+    document["spec"]["backup"]["secondaryTargets"] = [{"name": "offsite", "target": target, **fields}]
     site.world.configure(document)
+
+
+@pytest.mark.parametrize("options", [(), ("--target-name", "offsite")], ids=["found", "named"])
+@pytest.mark.parametrize("refill", [False, True])
+def test_a_restore_from_a_secondary_target_is_recorded_there_and_announced_once_the_primary_is_back(
+    site, monkeypatch, hook, options, refill
+):
+    lose_primary(site)
     answer = restore(site, monkeypatch, "anna", "--key", site.key, "--no-safety-backup", *options)
     assert UNRECORDED not in answer.err
     assert [each["backup"] for each in listed(site)] == [site.key]
+    site.world.target.mkdir()
+    if refill:
+        assert site.command("copy", "--target-name", "offsite", "--into", "primary").code == 0
+    announced = [bool(back_up(site, hook).json["restores"]) for _ in range(3)]
+    assert (announced, len(announcements(hook)), len(listed(site))) == ([refill, not refill, False], 1, 1)
+
+
+def test_a_restore_that_a_fallbacks_backup_announced_is_not_announced_again(site, monkeypatch, hook):
+    lose_primary(site, fallback=True)
+    restore(site, monkeypatch, "anna", "--key", site.key, "--no-safety-backup")
+    time.sleep(1)  # keys have whole seconds
+    assert site.command("backup", "--notify", hook.address).code == 10
+    site.world.target.mkdir()
+    for _ in range(3):
+        back_up(site, hook)
+    assert len(announcements(hook)) == 1
 
 
 def test_the_text_of_a_record_stays_text(site, monkeypatch, hook):

@@ -20,6 +20,7 @@ from bao_backup.core.formatting import format_count, format_size, humanize_durat
 from bao_backup.core.reconcile.backup.conditions import record_observations
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Run
+from bao_backup.core.restore.records import ANNOUNCED_WITHIN
 from bao_backup.core.run.observations import has_listed_target
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.warnings import warnings_to_notify
@@ -97,7 +98,7 @@ def record_success(context: ReconcileContext, attempt: Attempt, result: Result) 
     context.remove_condition(TARGET_LISTED)
     record_check_times(context, result)
     record_warnings(context, "backup", result)
-    _replace_warnings(context, ANNOUNCED_RESTORES, result, result.restores)
+    _record_restores(context, result)
     record_observations(context, result, by_fallback=bool(attempt.target))
     # A run that was interrupted before its listing has not looked at its credentials either.
     if result.expiries or has_listed_target(result):
@@ -138,6 +139,13 @@ def record_warnings(context: ReconcileContext, work: str, result: Result | None)
     or just removed if `result` is None.
     """
     _replace_warnings(context, work, result, warnings_to_notify(result) if result else ())
+
+
+def _record_restores(context: ReconcileContext, result: Result) -> None:
+    """Store the restores that a backup announces. They outlast the next backups: a receiver may be down."""
+    saved = [run.time for run in context.status.run_warnings if run.work == ANNOUNCED_RESTORES]
+    if result.restores or any(result.finished - time > ANNOUNCED_WITHIN for time in saved):
+        _replace_warnings(context, ANNOUNCED_RESTORES, result, result.restores)
 
 
 def _replace_warnings(
