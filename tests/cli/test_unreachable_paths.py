@@ -17,7 +17,7 @@ from bao_backup.adapters.keys.share_encryption import encrypt_to
 from bao_backup.adapters.kubernetes.api.connection import IN_POD_VARIABLE, connect
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.adapters.new_file import NewFiles, check_new_file
-from bao_backup.adapters.notify.receivers import Receivers
+from bao_backup.adapters.notify.receivers import RECEIVERS_FILE_NAME, Receivers
 from bao_backup.adapters.openbao.connection import read_ca_certificates
 from bao_backup.adapters.openbao.login import build_login_request
 from bao_backup.cli.selection.server_options import ServerOptions, select_server
@@ -88,6 +88,21 @@ def test_an_unreachable_path_is_an_error_with_its_cause(tmp_path, reader):
     with pytest.raises(ConfigurationError, match=CAUSE):
         read(tmp_path)
     assert link.is_symlink()
+
+
+@pytest.mark.parametrize("link", ["secrets", "secrets/receivers"])
+@pytest.mark.parametrize("destination", ["unmounted/folder", "receivers"], ids=["dangling", "loop"])
+def test_optional_receivers_behind_a_broken_link_are_an_error(tmp_path, link, destination):
+    receivers = Receivers(path=tmp_path / "secrets/receivers", optional=True)
+    assert receivers.read() == {}
+    (tmp_path / link).parent.mkdir(exist_ok=True)
+    (tmp_path / link).symlink_to(destination)
+    assert isinstance(receivers.read()[RECEIVERS_FILE_NAME], ConfigurationError)
+
+
+def test_a_broken_link_to_a_static_key_does_not_select_other_keys(tmp_path):
+    (tmp_path / STATIC_KEY).symlink_to("unmounted/key")
+    assert key_source_from_secret(str(tmp_path)).static_key == (tmp_path / STATIC_KEY,)
 
 
 def test_an_approle_does_not_log_in_without_its_unreachable_secret_id(tmp_path):

@@ -22,7 +22,6 @@ EXEMPT = {
         "cli/selection/cluster.py:resolve_secrets_folder",
         "executor/keys/files.py:read_key_files",
         "executor/keys/validation.py:require_key_files",
-        "executor/runner.py:write_result_file",
         "net/library_guard.py:_create_requests_tls_context",
         "wiring.py:connect",
     ),
@@ -59,6 +58,8 @@ EXEMPT = {
     "the file is optional, and may be another user's": (
         "adapters/kubernetes/api/kubeconfigs.py:find_kubeconfig_files",
         "adapters/storage/credentials/user_login.py:login_file_exists",
+        "adapters/storage/file/disk.py:_refuse_links_to_backups",
+        "adapters/storage/file/disk.py:list_entries",
         "executor/setup/finished.py:is_taken_on_host",
         "executor/setup/host.py:own_command",
         "executor/setup/record.py:find_outdated_safes",

@@ -5,6 +5,7 @@ termination message.
 """
 
 import os
+import stat
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
@@ -22,7 +23,7 @@ from bao_backup.core.run.result import build_failure_result, encode_result
 from bao_backup.flows.run_context import RunContext
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
 from bao_backup.host.ownership import describe_os_error, open_file
-from bao_backup.host.paths import access_error, may_exist
+from bao_backup.host.paths import access_error
 from bao_backup.ports import Clock, Reporter
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.warnings import WARNING_PREFIX, collected_warnings, is_collecting_warnings
@@ -160,10 +161,18 @@ def save_result(file: Path, result: Result) -> None:
         raise InternalError(f"write the result {file}", why, hint=hint) from error
 
 
+def _is_special_file(file: Path) -> bool:
+    """Whether the path leads to something other than a regular file. Raises OSError if that is unknown."""
+    try:
+        return not stat.S_ISREG(file.stat().st_mode)
+    except FileNotFoundError:
+        return False
+
+
 def write_result_file(file: Path, result: Result) -> None:
     """Write the result atomically. Devices and a Job's termination log are written in place."""
     body = encode_result(result)
-    if may_exist(file) and not file.is_file():
+    if _is_special_file(file):
         file.write_bytes(body)
         return
     if file.name == "termination-log":

@@ -45,9 +45,12 @@ def is_fifo(path: Path | str) -> bool:
 
 
 def may_exist(path: Path | str) -> bool:
-    """Like `exists`, but True if that is unknown. For callers that open the path, and report its error."""
+    """Like `exists`, but True if that is unknown. For callers that open the path, and report its error.
+
+    It is unknown for a broken link, and for a path below one: the link's disk may just not be mounted.
+    """
     try:
-        return exists(path)
+        return exists(path) or any(map(_is_broken_link, (path, *Path(path).parents)))
     except ConfigurationError:
         return True
 
@@ -79,6 +82,10 @@ def access_error(path: Path | str, error: OSError, hint: str | None = None) -> C
     default_hint = _HINTS.get(error.errno, _DISK_HINT)
     why = describe_os_error(error, Path(path))
     return ConfigurationError(f"access {redact_path(path)}", why, hint=hint or default_hint)
+
+
+def _is_broken_link(path: Path | str) -> bool:
+    return exists(path, follow_symlinks=False) and not exists(path)
 
 
 def _mode(path: Path | str, *, follow_symlinks: bool = True, hint: str | None = None) -> int:

@@ -224,7 +224,8 @@ def key_source_from_secret(folder: str) -> KeySource | None:
 
     def find_file(name: str) -> Path | None:
         path = Path(folder) / name
-        return path if exists(path) else None
+        # A broken link counts, so that reading it fails.
+        return path if exists(path) or exists(path, follow_symlinks=False) else None
 
     def read_value(name: str) -> str | None:
         path = find_file(name)

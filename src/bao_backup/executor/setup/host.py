@@ -14,7 +14,7 @@ from bao_backup.core.server.nodes import Leader
 from bao_backup.core.setup.layout import UNIT
 from bao_backup.core.setup.scheduler import is_hidden_from_service
 from bao_backup.host.ownership import intended_reader
-from bao_backup.host.paths import may_exist
+from bao_backup.host.paths import may_be_file
 
 _ENABLED_UNIT = Path("/etc/systemd/system/multi-user.target.wants", UNIT)
 #: The folder that the package's unit serves.
@@ -65,7 +65,7 @@ def find_other_service(folder: Path) -> Path | None:
     """Return the folder that the host's service is enabled for, if it is another. All units have one name."""
     unit_folder = Path(os.path.realpath(_ENABLED_UNIT)).parent
     served = _DEFAULT_FOLDER if unit_folder.parts[-2:] == ("systemd", "system") else unit_folder
-    return served if may_exist(_ENABLED_UNIT) and served.resolve() != folder.resolve() else None
+    return served if may_be_file(_ENABLED_UNIT) and served.resolve() != folder.resolve() else None
 
 
 def own_parts(path: Path, own: Collection[Path]) -> Iterator[Path]:

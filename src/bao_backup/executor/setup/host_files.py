@@ -22,7 +22,7 @@ from bao_backup.core.storage.settings import find_credentials
 from bao_backup.executor.setup.certificates import read_ca
 from bao_backup.executor.setup.document_text import format_document
 from bao_backup.executor.setup.safe_content import RECEIVERS
-from bao_backup.host.paths import exists
+from bao_backup.host.paths import may_exist
 
 
 @dataclass(frozen=True)
@@ -64,7 +64,7 @@ def read_host_files(file: Path) -> HostFiles:
         folder = file.parent / layout.SECRETS / secret
         if not secret:
             credentials[name] = {}
-        elif name == PRIMARY or exists(folder):
+        elif name == PRIMARY or may_exist(folder):
             credentials[name] = _read_credentials(folder)
     lines = Receivers(path=file.parent / RECEIVERS, optional=True).read_lines()
     receivers = with_unique_names(parse_receivers(lines))

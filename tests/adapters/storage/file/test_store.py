@@ -3,6 +3,7 @@
 import errno
 import fcntl
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -205,12 +206,44 @@ def test_a_symlinked_folder_is_not_followed_by_writes_reads_listings_or_deletes(
         lambda: next(store.get(key)),
         lambda: store.head(key),
         lambda: store.delete(key),
+        lambda: keys(store, key.rpartition("/")[0]),
+        lambda: store.sweep("link"),
     ):
-        with pytest.raises(StorageError):
+        with pytest.raises(StorageError) as raised:
             act()
-    assert keys(store) == keys(store, "link") == []
-    assert store.sweep("link") == 0
+        assert raised.type is StorageError
+    assert keys(store) == []
     assert sorted(path.name for path in outside.rglob("*")) == ["deeper", "file", "file"]
+
+
+BACKUP = "default/prod/2026-11-22T02-00-00Z-5c7ad90e.snap"
+
+
+@pytest.mark.parametrize("linked", ["default", "default/prod"])
+def test_backups_behind_a_link_fail_a_listing_instead_of_being_absent(
+    store: Store, folder: Path, linked: str
+) -> None:
+    store.create(BACKUP, b"x")
+    outside = (folder / linked).rename(folder.parent / "outside")
+    (folder / linked).symlink_to(outside)
+    for prefix in ("", "default/prod"):
+        with pytest.raises(StorageError):
+            keys(store, prefix)
+    outside.rename(folder.parent / "unmounted")
+    with pytest.raises(StorageError):
+        keys(store, "default/prod")
+
+
+def test_links_that_stand_for_no_clusters_folder_do_not_fail_a_listing(store: Store, folder: Path) -> None:
+    store.create(BACKUP, b"x")
+    archive = shutil.copytree(folder / "default/prod", folder.parent / "archive")
+    (folder.parent / "unrelated").mkdir()
+    (folder / "default/prod/archive").symlink_to(archive)
+    (folder / "default/prod/latest").symlink_to("deleted.snap")
+    (folder / "current").symlink_to("default/prod")
+    (folder / "unrelated").symlink_to(folder.parent / "unrelated")
+    (folder / "loop").symlink_to("loop")
+    assert keys(store) == keys(store, "default/prod") == [BACKUP]
 
 
 def test_a_symlinked_file_is_not_read_and_a_put_replaces_the_link_not_its_target(

@@ -6,6 +6,8 @@ import stat
 import threading
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
+from fnmatch import fnmatchcase
+from itertools import chain
 from pathlib import Path
 from typing import NamedTuple
 
@@ -17,6 +19,8 @@ from bao_backup.host.ownership import describe_foreign_owner, make_folder
 #: Permissions for the owner and its group. The umask may remove some.
 FOLDER_MODE = 0o750
 FILE_MODE = 0o640
+#: Matches the names of backups and their receipts.
+_BACKUP_FILES = "*Z-????????.snap*"
 
 _FULL = (storage_errors.StorageFullError, "no space left on the disk")
 _DENIED = (storage_errors.StorageDeniedError, "permission denied")
@@ -44,7 +48,7 @@ BY_ERRNO: Mapping[int, tuple[type[StorageError], str]] = {
     ),
     errno.ENOENT: (storage_errors.ObjectNotFoundError, "the file does not exist"),
     errno.EEXIST: (storage_errors.ObjectExistsError, "the file already exists"),
-    errno.ENOTDIR: (StorageError, "a part of the path is a file or a symbolic link, not a folder"),
+    errno.ENOTDIR: (StorageError, "a part of the path is a file, not a folder"),
     errno.ELOOP: (StorageError, "the path is a symbolic link, which bao-backup does not follow"),
     errno.EISDIR: (StorageError, "a folder with this name exists"),
     errno.ENOTEMPTY: (StorageError, "a folder with this name exists"),
@@ -100,13 +104,18 @@ class Disk:
 
         Raises:
             BucketNotFoundError: the root folder does not exist, or the required disk is not mounted.
+            StorageError: one of the folders is a symbolic link.
             OSError: another failure, which `translate_errors` translates.
         """
         folder = self._open_root()
-        for name in names:
+        for depth, name in enumerate(names, 1):
             try:
                 with self._create_lock if create else nullcontext():
                     subfolder = _open_subfolder(folder, name, self.path, create=create)
+            except NotADirectoryError as error:
+                if stat.S_ISLNK(os.lstat(name, dir_fd=folder).st_mode):
+                    raise _linked_folder_error(Path(self.path, *names[:depth])) from error
+                raise
             finally:
                 os.close(folder)
             folder = subfolder
@@ -115,18 +124,32 @@ class Disk:
     def list_entries(self, names: Sequence[str]) -> list[FolderEntry]:
         """Return a folder's entries in key order, or [] if the folder does not exist.
 
-        Only regular files and folders with valid UTF-8 names are included.
+        Only regular files and folders with valid UTF-8 names are included. Raises StorageError instead of
+        leaving out a link that stands for the folder of a namespace or a cluster.
         """
         try:
             folder = self.open(names)
         except FileNotFoundError, NotADirectoryError:
             return []
         try:
-            with os.scandir(folder) as dir_entries:
-                entries = [entry for entry in map(_stat_entry, dir_entries) if entry is not None]
+            with os.scandir(folder) as scan:
+                dir_entries = list(scan)
+            entries = [entry for entry in map(_stat_entry, dir_entries) if entry is not None]
+            links = [Path(self.path, *names, entry.name) for entry in dir_entries if entry.is_symlink()]
         finally:
             os.close(folder)
+        # A link next to backups is inside a cluster's folder, so it cannot stand for one.
+        if links and not any(fnmatchcase(entry.name, _BACKUP_FILES) for entry in entries):
+            self._refuse_links_to_backups(links)
         return sorted(entries, key=lambda entry: entry.name + "/" if entry.is_folder else entry.name)
+
+    def _refuse_links_to_backups(self, links: Sequence[Path]) -> None:
+        """Raise StorageError if a link leads out of the store, to the folder of a namespace or a cluster."""
+        root = Path(self.path).resolve()
+        for link in links:
+            backup_files = chain(link.glob(_BACKUP_FILES), link.glob(f"*/{_BACKUP_FILES}"))
+            if not link.resolve().is_relative_to(root) and any(backup_files):
+                raise _linked_folder_error(link)
 
     def _open_root(self) -> int:
         try:
@@ -151,6 +174,14 @@ class Disk:
                 ),
             )
         return folder
+
+
+def _linked_folder_error(link: Path) -> StorageError:
+    return StorageError(
+        f"open file://{link}",
+        "the path is a symbolic link, which bao-backup does not follow",
+        hint="move or mount the folder itself there; only the target's own path may be a link",
+    )
 
 
 def _is_mount_point(folder: int) -> bool:
