@@ -1,5 +1,6 @@
 """Backups that were moved to another path prefix can be read, but do not count for retention."""
 
+import shlex
 import shutil
 
 import pytest
@@ -106,3 +107,13 @@ def test_the_old_key_of_a_moved_backup_exits_5_and_the_error_gives_the_new_key(c
     configure(world)
     answer = command(*words.replace("KEY", old).split())
     assert (answer.code, answer.error_line.split()[-1]) == (5, new)
+
+
+def test_the_command_in_the_error_for_a_damaged_receipt_works_as_printed(command, world):
+    key = world.add(0)
+    receipt = world.target / f"{key}.json"
+    receipt.write_text("junk")
+    printed = command("show", key).error_line.partition("run bao-backup ")[2]
+    receipt.unlink()
+    assert command(*shlex.split(printed)).code == 0
+    assert receipt.exists()

@@ -161,8 +161,14 @@ def test_a_receipt_moved_to_another_path_prefix_decodes_with_its_new_key(made_in
 
 @pytest.mark.parametrize("folder", ["team/default/test", "team/other/prod", "prod"])
 def test_a_receipt_moved_from_another_namespace_or_cluster_is_refused(folder) -> None:
-    other = f"{folder}/{KEY.rpartition('/')[2]}"
-    assert refusal(changed(key=other)).why == f"the receipt belongs to another backup, {other}"
+    """The error names the folder in which the receipt is valid, below the current path prefix."""
+    name = KEY.rpartition("/")[2]
+    body = changed(key=f"{folder}/{name}")
+    working = folder.removeprefix("team/")
+    error = refusal(body)
+    assert f" {working}" in error.why
+    assert "--adopt" not in error.hint
+    assert decode_receipt(body, f"{working}/{name}").key == f"{working}/{name}"
 
 
 JUNK: dict[str, bytes] = {

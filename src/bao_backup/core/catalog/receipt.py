@@ -10,9 +10,17 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from bao_backup.core import shell
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
-from bao_backup.core.catalog.names import folder_of, is_encrypted, plain_key, relocate_key, stored_key
+from bao_backup.core.catalog.names import (
+    display_id,
+    folder_of,
+    is_encrypted,
+    plain_key,
+    relocate_key,
+    stored_key,
+)
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
@@ -237,6 +245,15 @@ def parse_lock_expiry(body: bytes) -> datetime | None:
         return None
 
 
+def _renamed_folder_error(doing: str, folder: str, original_folder: str) -> VerificationError:
+    """Build the error for an intact receipt below another namespace or cluster than it was written for."""
+    cluster = "/".join(original_folder.split("/")[-2:])
+    working_folder = "/".join((*folder.split("/")[:-2], cluster))
+    why = f"the folder was renamed, and the receipt is valid only in {working_folder}"
+    hint = f"keep the receipt; move the backup's files to {working_folder}, and select the cluster {cluster}"
+    return VerificationError(doing, why, hint=hint)
+
+
 def decode_receipt(body: bytes, key: str) -> Receipt:
     """Decode the receipt of the backup `key`. Raises VerificationError if it is invalid.
 
@@ -244,7 +261,8 @@ def decode_receipt(body: bytes, key: str) -> Receipt:
     the original folder.
     """
     doing = f"read the receipt of {key}"
-    hint = "delete the receipt; bao-backup verify --adopt then reads the backup and writes a new one"
+    adopt = f"bao-backup verify --adopt {shell.operands(display_id(key))}"
+    hint = f"delete the receipt; to read the backup and write a new one, run {adopt}"
     if len(body) > MAX_RECEIPT_BYTES:
         raise VerificationError(doing, f"not a receipt: larger than {MAX_RECEIPT_BYTES} bytes", hint=hint)
     try:
@@ -255,6 +273,8 @@ def decode_receipt(body: bytes, key: str) -> Receipt:
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise VerificationError(doing, f"not a receipt: {error}", hint=hint) from error
     if relocate_key(folder_of(key), receipt.key) != key:
+        if receipt.key.rpartition("/")[2] == key.rpartition("/")[2]:
+            raise _renamed_folder_error(doing, folder_of(key), folder_of(receipt.key))
         raise VerificationError(doing, f"the receipt belongs to another backup, {receipt.key}", hint=hint)
     if is_encrypted(key) != (receipt.encryption is not None):
         raise VerificationError(doing, "receipt and file name disagree on whether it is encrypted", hint=hint)
