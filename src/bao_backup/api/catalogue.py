@@ -143,7 +143,8 @@ class Catalogue:
         """Read a backup back, and compare it with its checksums and receipt.
 
         Writes a missing receipt and records the result, unless `read_only` is set. In a folder that may be
-        the OpenBao operator's, it does so only with `adopt`.
+        the OpenBao operator's, it does so only with `adopt`. A missing receipt also needs `adopt` if another
+        target has a good copy.
         """
         with operation(progress) as context:
             selected = self._select_backups()

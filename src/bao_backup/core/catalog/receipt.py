@@ -4,6 +4,7 @@ Format (version 1): one JSON object with the fields of `Receipt`. Readers accept
 unknown versions.
 """
 
+import math
 from datetime import datetime
 from typing import NamedTuple
 
@@ -31,6 +32,9 @@ from bao_backup.core.values import Moment, Value
 RECEIPT_VERSION = 1
 #: A receipt has a few kilobytes. A larger object is not a receipt.
 MAX_RECEIPT_BYTES = 4 * 1024 * 1024
+#: age encrypts in chunks, and adds an authentication tag to each.
+_AGE_CHUNK_BYTES = 64 * 1024
+_AGE_TAG_BYTES = 16
 
 
 class ClusterIdentity(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -164,6 +168,16 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
     def recipients(self) -> tuple[str, ...]:
         """The public keys that the object is encrypted to, as far as they are known."""
         return self.encryption.recipients if self.encryption else ()
+
+    def fits_size(self, size: int) -> bool:
+        """Whether an object of this size may hold the snapshot.
+
+        Two encryptions of one snapshot differ in the size of their headers, so only a read can tell.
+        """
+        if self.encryption is None:
+            return size == self.size
+        chunks = math.ceil(self.plain.size / _AGE_CHUNK_BYTES)
+        return size > self.plain.size + chunks * _AGE_TAG_BYTES
 
     def before_encryption(self) -> Receipt:
         """Return the receipt that this backup has in a target without encryption."""

@@ -161,13 +161,24 @@ class SelectedBackups:
         """The settings for marking these backups as damaged."""
         credentials = credentials_for_commands(self.target.credentials)
         return DamageRecorder(
-            self.target.target, lambda: self.signing_key, self.describe_repair, credentials, self.target_name
+            self.target.target,
+            lambda: self.signing_key,
+            self.describe_repair,
+            credentials,
+            self.target_name,
+            describe_good_copy=self.describe_good_copy,
         )
 
     def describe_repair(self, key: str) -> str:
         """Return a hint on repairing `key` from another target. Empty if none has a good copy."""
         lookup = self.lookup()
         return lookup.describe_repair(key, self.target_name) if lookup else ""
+
+    def describe_good_copy(self, key: str) -> str:
+        """Return the hint of `describe_repair`, once every target has responded or failed."""
+        if lookup := self.lookup():
+            lookup.targets.wait_for(lookup.targets.names)
+        return self.describe_repair(key)
 
     def _find(self, find: Callable[..., StoredBackup], key: str, reporter: Reporter) -> StoredBackup:
         """Find the backup `key` in this target, by calling `find_backup` or a function like it.

@@ -44,7 +44,7 @@ class VerifyRequest(NamedTuple):
     stored: int = 0
     #: Whether to leave the target unchanged.
     read_only: bool = False
-    #: Whether to write even into a folder that may be the OpenBao operator's.
+    #: Whether to write receipts where `VerifyFlow` otherwise would not.
     adopt: bool = False
 
 

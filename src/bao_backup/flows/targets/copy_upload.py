@@ -119,8 +119,8 @@ class CopyUploader:
         """Store an encrypted copy of a plain backup.
 
         No two encryptions are identical, so an existing object is replaced, together with its receipt. A
-        kill between the two leaves a damaged copy. So that is never done for many backups at once, nor to a
-        good copy that another run has just made.
+        kill between the two leaves a copy that only a read with an identity accepts. So that is never done
+        for many backups at once, nor to a good copy that another run has just made.
         """
         key = self._writer.key_for(original.key)
         existing = head_if_exists(self.destination, key)

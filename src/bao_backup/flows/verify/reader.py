@@ -48,6 +48,10 @@ from bao_backup.ports import Store
 
 _DAMAGED_BACKUP_HINT = "do not restore this backup; take a new one, and find out who else writes to the store"
 _DAMAGED_FILE_HINT = "do not restore this file; get a complete one from the download command or the server"
+_ENCRYPTED_AGAIN = (
+    "holds the snapshot that its receipt describes, but was encrypted again, probably by a copy that was "
+    "killed; a check without an identity will mark it as damaged, and the next copy will then replace it"
+)
 
 
 def read_chunks(
@@ -165,8 +169,11 @@ def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, max_chunk_byt
             yield from feed_chunks(chunks, reader, max_chunk_bytes)
         contents = reader.finish()
         if receipt is not None:
-            check_against_receipt(receipt, meter.fingerprint)
+            # The snapshot's digest decides, and a signature covers it. The file may be another encryption of
+            # it: a copy cannot replace a file and its receipt in one step.
             check_against_receipt(receipt.before_encryption(), contents)
+            if meter.fingerprint != receipt.stored:
+                source.context.reporter.report(f"warning: {source.name} {_ENCRYPTED_AGAIN}")
     except (ArchiveError, StoredDiffersError, IdentityError) as error:
         if isinstance(error, IdentityError) and receipt and source.prefetched:  # known to be intact
             raise _classify_encrypted_failure(source, error, receipt.stored, None) from error
@@ -227,6 +234,8 @@ def _classify_encrypted_failure(
     """
     receipt = source.receipt
     if receipt is not None:
+        if plain == receipt.plain:
+            return unknown_format_error(source, error)
         try:
             check_against_receipt(receipt, stored)
         except StoredDiffersError as mismatch:
@@ -239,8 +248,6 @@ def _classify_encrypted_failure(
         return ArchiveError(
             f"verify {source.name}", error.why, hint=_DAMAGED_FILE_HINT, details=error.details
         )
-    if plain == receipt.plain:
-        return unknown_format_error(source, error)
     why = f"the decrypted snapshot does not match the receipt: {error.why}"
     return record_damage(
         source, DecryptedDiffersError(f"verify {source.name}", why, hint=_DAMAGED_BACKUP_HINT)

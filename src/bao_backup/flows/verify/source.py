@@ -37,6 +37,8 @@ class DamageRecorder:
     target_name: str = PRIMARY
     #: Whether damage is only reported, and no mark is written.
     read_only: bool = False
+    #: Like `describe_repair`, but it waits for slow targets, so that a decision can rest on it.
+    describe_good_copy: Callable[[str], str] = lambda _key: ""
 
 
 @dataclass(frozen=True)

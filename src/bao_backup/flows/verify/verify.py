@@ -79,7 +79,7 @@ class VerifyFlow:
         """`signing_key` signs the attestations. `recorder` supplies the hints for a damaged backup.
 
         With `read_only`, nothing in the store is written or deleted. Otherwise, `adopt` also writes into a
-        folder that may be the OpenBao operator's.
+        folder that may be the OpenBao operator's, and adopts a snapshot that another target has a copy of.
         """
         self._namespace = namespace
         self._name = name
@@ -133,6 +133,10 @@ class VerifyFlow:
             note = f"intact; not recorded without --adopt, since {FOREIGN_FOLDER}"
         if contents is not None and receipt is None:
             if read_only:
+                return self._verdict_without_receipt(key, contents, note)
+            # `copy` brings the original receipt, which may be signed, but it never replaces an adopted one.
+            if not self._adopts_anywhere and (repair := self._recorder.describe_good_copy(key)):
+                note = f"intact, but it has no receipt; not adopted without --adopt, since {repair}"
                 return self._verdict_without_receipt(key, contents, note)
             source = replace(source, receipt=self._adopt(head, contents))
         assert source.receipt is not None  # noqa: S101 - without one, only the contents verify a backup

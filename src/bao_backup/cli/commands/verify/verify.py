@@ -78,7 +78,8 @@ _RECEIVER_OPTIONS = {"notify", "notify_file", "ping"}
 @click.option(
     "--adopt",
     is_flag=True,
-    help="Write receipts even if the folder has none. Not in the folder of a running OpenBao operator.",
+    help="Write receipts even if the folder has none, or another target has a good copy. "
+    "Not in the folder of a running OpenBao operator.",
 )
 @time_options
 @click.option("--timeout", metavar="DURATION", help="Stop after this time. Default: no limit.")
