@@ -474,7 +474,7 @@ class Lookup:
     def _receipt_if_good(self, copy: BackupCopy) -> Receipt | None:
         """Return the copy's trusted receipt, if the copy is listed as good and has the receipt's size."""
         receipt = self._trusted_receipt_or_none(copy) if copy.backup.good else None
-        return receipt if receipt and receipt.size == copy.backup.size else None
+        return receipt if receipt and receipt.fits_size(copy.backup.size) else None
 
     def _find_authoritative_receipt(self, key: str) -> Receipt | None:
         copies = _find_copies(key, self.targets.as_completed(self.targets.authoritative))
