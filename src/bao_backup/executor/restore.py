@@ -18,7 +18,7 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError, Interrupt
 from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
 from bao_backup.core.restore.dry_run import check_server_would_accept
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
-from bao_backup.core.restore.records import LaterRestore
+from bao_backup.core.restore.records import FirstAttempt
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import (
@@ -236,7 +236,7 @@ def _restore_with_next_backup(
 
     hold_for_proposal = partial(restoring, hold) if hold else None
     outcome = _locate_and_restore(
-        settings, context, environment, review, hold_for_proposal, ports, records.later
+        settings, context, environment, review, hold_for_proposal, ports, records.attempts
     )
     if outcome.may_be_applied and outcome.servers is not None:
         records.record_success(outcome.result, outcome.servers)
@@ -266,12 +266,12 @@ def _locate_and_restore(
     review: Callable[[Proposal], Proposal],
     hold: HoldForProposal | None,
     ports: RestorePorts,
-    later: Sequence[LaterRestore],
+    attempts: Sequence[FirstAttempt],
 ) -> RestoreOutcome:
     """Locate the backup, run the restore flow, and convert its result or error to an outcome.
 
     `review` shows the proposal, and returns it with all warnings. If `hold` is None, this is a dry run.
-    `later` are the restores since the document's first attempt.
+    `attempts` is what the targets know of the document's first attempt.
     """
     started = context.clock.now()
     cancellation = context.cancellation
@@ -304,7 +304,7 @@ def _locate_and_restore(
         copies=located.copies,
         lookup_warnings=located.warnings,
         listed=located.listed,
-        later=later,
+        attempts=attempts,
         hints=ports.hints,
     )
     try:

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from bao_backup import __version__
 from bao_backup.adapters.audit_trail import current_user
-from bao_backup.core.restore.records import LaterRestore, RestoreRecord
+from bao_backup.core.restore.records import FirstAttempt, RestoreRecord
 from bao_backup.core.restore.repetition import document_id
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
@@ -28,7 +28,7 @@ class RestoreRecords:
     """The records of one restore, in the cluster's primary target and its fallbacks.
 
     Attributes:
-        later: the restores that have succeeded since this document was first attempted. Set by `begin`.
+        attempts: this document's first attempt, from each target that has recorded it. Set by `begin`.
         warnings: for the restore's result.
     """
 
@@ -45,7 +45,7 @@ class RestoreRecords:
             for number, fallback in enumerate(own.fallbacks, start=1):
                 self._locations[f"fallback target {number}"] = fallback
         self._record = RestoreRecord(document=settings.restore or None, tool=f"bao-backup {__version__}")
-        self.later: list[LaterRestore] = []
+        self.attempts: list[FirstAttempt] = []
         self.warnings: list[str] = []
 
     def begin(self) -> None:
@@ -57,7 +57,7 @@ class RestoreRecords:
 
         def look_up_or_record(folder: RecordFolder) -> None:
             if attempted := folder.find_attempt(document_id(settings)):
-                self.later.extend(folder.restores_since(attempted))
+                self.attempts.append(FirstAttempt(attempted, folder.restores_since(attempted)))
             else:
                 folder.record_attempt(document_id(settings), self._record, created)
 

@@ -15,7 +15,7 @@ from bao_backup.core.catalog.unmanaged import foreign_snapshots
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreRepeatedError
 from bao_backup.core.errors.storage import BackupsMissingError
-from bao_backup.core.restore.records import KEPT_RECORDS, LaterRestore, RestoreRecord
+from bao_backup.core.restore.records import KEPT_RECORDS, FirstAttempt, RecordedRestore, RestoreRecord
 from bao_backup.core.restore.repetition import DocumentHistory, check_not_repeated
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.flows.backup.write_probe import probe_empty_folder
@@ -72,7 +72,8 @@ def test_records_have_the_documented_keys_and_fields(site):
 )
 def test_an_unreadable_record_counts_with_unknown_servers(site, body, servers):
     site.store.create(SUCCESS, body)
-    assert RecordFolder(site.store, PREFIX).restores_since(hours(2)) == [(hours(2), hours(3), servers)]
+    (restore,) = RecordFolder(site.store, PREFIX).restores_since(hours(2))
+    assert (restore.time, restore.servers) == (hours(3), servers)
 
 
 def test_a_restore_from_a_machine_whose_clock_is_behind_counts(site):
@@ -97,9 +98,29 @@ def test_only_a_restore_into_these_servers_protects_the_backups_cluster(
     with site.flow() as flow:
         proposal = replace(flow.prepare(), members=("same", "new:8201"))
     settings = site.settings(restore="back", accepted=hours(4))
-    later = [LaterRestore(hours(2), hours(3), servers)]
+    attempts = [
+        FirstAttempt(hours(2), (RecordedRestore(hours(3), RestoreRecord(servers=servers, tool="t")),))
+    ]
     with pytest.raises(RestoreRepeatedError) if is_refused else nullcontext():
-        check_not_repeated(settings, DocumentHistory("0000000a", None, None), later, proposal)
+        check_not_repeated(settings, hours(4), DocumentHistory("0000000a", None, None), attempts, proposal)
+
+
+@pytest.mark.parametrize(
+    ("created", "cluster_id", "is_refused"),
+    [(49, "memory", False), (50, "memory", True), (50, "empty", False)],
+)
+def test_a_document_is_abandoned_two_days_after_its_first_attempt_in_any_target(
+    site, created, cluster_id, is_refused
+):
+    site.cluster.cluster_id = cluster_id
+    with site.flow() as flow:
+        proposal = flow.prepare()
+    settings = site.settings(restore="back", accepted=hours(created))
+    attempts = [FirstAttempt(hours(40), ()), FirstAttempt(hours(2), ())]
+    with pytest.raises(RestoreRepeatedError) if is_refused else nullcontext():
+        check_not_repeated(
+            settings, hours(created), DocumentHistory("0000000a", None, None), attempts, proposal
+        )
 
 
 def test_the_folder_of_the_openbao_operator_gets_no_record(site):

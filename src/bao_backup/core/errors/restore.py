@@ -75,7 +75,7 @@ class SafetyBackupError(RestoreError):
 
 
 class RestoreRepeatedError(RestoreError):
-    """An OpenBaoRestore was recreated after it or a later restore had run, and would undo newer writes."""
+    """An OpenBaoRestore was recreated days later, or after a restore had run, and would undo newer writes."""
 
     reason = "RestoreRepeated"
     default_hint = (

@@ -62,14 +62,13 @@ class RecordedRestore(NamedTuple):
         return self.record.servers if self.record else ()
 
 
-class LaterRestore(NamedTuple):
-    """A restore that has succeeded since a document was first attempted."""
+class FirstAttempt(NamedTuple):
+    """What one target knows of an OpenBaoRestore that was attempted before."""
 
-    #: When that document was created.
-    attempted: datetime
-    succeeded: datetime
-    #: See `RestoreRecord.servers`.
-    servers: tuple[str, ...]
+    #: When the document of that attempt was created.
+    time: datetime
+    #: The restores that have succeeded since, oldest first.
+    later: tuple[RecordedRestore, ...]
 
 
 def decode_restore_record(body: bytes, key: str) -> RestoreRecord:

@@ -5,7 +5,7 @@ A document that is recreated, as from Git, has a new uid and no status. Only the
 """
 
 from collections.abc import Iterable, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from bao_backup.core.catalog.backups import StoredBackup
@@ -14,8 +14,11 @@ from bao_backup.core.errors.restore import RestoreRepeatedError, RestoreUnknownE
 from bao_backup.core.formatting import format_time
 from bao_backup.core.restore.compatibility import are_other_members
 from bao_backup.core.restore.proposal import Proposal
-from bao_backup.core.restore.records import LaterRestore
+from bao_backup.core.restore.records import FirstAttempt
 from bao_backup.core.restore.settings import RestoreSettings
+
+#: A document that is recreated this long after its first attempt is a leftover, not a retry.
+ABANDONED_AFTER = timedelta(days=2)
 
 
 class DocumentHistory(NamedTuple):
@@ -74,29 +77,40 @@ def _document_identity(settings: RestoreSettings) -> tuple[str, ...]:
 
 
 def check_not_repeated(
-    settings: RestoreSettings, history: DocumentHistory, later: Sequence[LaterRestore], proposal: Proposal
+    settings: RestoreSettings,
+    created: datetime,
+    history: DocumentHistory,
+    attempts: Sequence[FirstAttempt],
+    proposal: Proposal,
 ) -> None:
-    """Raise RestoreRepeatedError if the document's work is done, and the server is the backup's cluster.
+    """Raise RestoreRepeatedError if the document is done or abandoned, and this is the backup's cluster.
 
-    Any other cluster may be the empty one after a disaster, which the document must still fill. `later` are
-    the restores since the document's first attempt. Those into other servers, such as rehearsals, do not
-    count. Raises RestoreUnknownError instead if that attempt was another start of the same pod.
+    Any other cluster may be the empty one after a disaster, which the document must still fill. Of the
+    restores since its first attempt, those into other servers, such as rehearsals, do not count. Raises
+    RestoreUnknownError instead if that attempt was another start of the same pod. `created` is when the
+    present document was created.
     """
     # If another start of the pod has restored, it is the reason why the server is the backup's cluster.
     if history.own or _is_other_cluster(proposal):
         return
     doing = f"restore {proposal.namespace}/{proposal.name}"
-    restores = [restore for restore in later if not are_other_members(restore.servers, proposal.members)]
+    restores = [
+        (attempt.time, restore.time)
+        for attempt in attempts
+        for restore in attempt.later
+        if not are_other_members(restore.servers, proposal.members)
+    ]
+    first_attempt = min((attempt.time for attempt in attempts), default=created)
     if earlier := history.earlier:
         started, outcome = earlier.taken, f"took the safety backup {earlier.id}"
     elif restores:
-        started, outcome = (
-            restores[0].attempted,
-            f"a restore succeeded on {format_time(restores[0].succeeded)}",
-        )
+        started, succeeded = restores[0]
+        outcome = f"a restore succeeded on {format_time(succeeded)}"
+    elif created - first_attempt >= ABANDONED_AFTER:
+        started, outcome = first_attempt, f"did not succeed within {ABANDONED_AFTER.days} days"
     else:
         return
-    if started == settings.accepted:
+    if started == created:
         raise RestoreUnknownError(doing, f"this run was started before, and {outcome}")
     why = (
         f"an OpenBaoRestore named {settings.restore} with the same source was started on"

@@ -15,7 +15,7 @@ from bao_backup.core.catalog.names import (
 )
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectExistsError
-from bao_backup.core.restore.records import LaterRestore, RestoreRecord, may_hold_records
+from bao_backup.core.restore.records import RecordedRestore, RestoreRecord, may_hold_records
 from bao_backup.flows.attestations.restores import read_restores
 from bao_backup.ports import Store
 
@@ -37,10 +37,10 @@ class RecordFolder:
         """Return the time of a document's first attempt, or None if none is recorded."""
         return next((name.moment for name in self._attempts if name.id == document_id), None)
 
-    def restores_since(self, attempted: datetime) -> list[LaterRestore]:
+    def restores_since(self, attempted: datetime) -> tuple[RecordedRestore, ...]:
         """Return the restores that have succeeded since that time, oldest first."""
-        later = read_restores(self._store, (name for name in self._successes if name.moment >= attempted))
-        return [LaterRestore(attempted, restore.time, restore.servers) for restore in later]
+        later = (name for name in self._successes if name.moment >= attempted)
+        return tuple(read_restores(self._store, later))
 
     def record_attempt(self, document_id: str, record: RestoreRecord, created: datetime) -> None:
         """Record a document's first attempt, unless the folder is another tool's."""

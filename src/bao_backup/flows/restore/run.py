@@ -37,7 +37,7 @@ from bao_backup.core.restore.proposal import (
     ends_sealed,
     seal_after_restore,
 )
-from bao_backup.core.restore.records import LaterRestore
+from bao_backup.core.restore.records import FirstAttempt
 from bao_backup.core.restore.resealing import find_retired_key, has_untested_seal_key
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.restore.standby_check import lagging_nodes
@@ -93,7 +93,7 @@ class RestoreFlow:
         copies: the copies of the backup that the lookup across targets found.
         lookup_warnings: warnings from that lookup. The sequence grows while the copies are read.
         listed: the backups in the cluster's other targets, which may show that a document has run before.
-        later: the restores that have succeeded since the document's first attempt.
+        attempts: what the targets know of the document's first attempt.
         hints: formats the hints in errors.
     """
 
@@ -114,13 +114,13 @@ class RestoreFlow:
         copies: FailoverCopies | None = None,
         lookup_warnings: Sequence[str] = (),
         listed: Sequence[StoredBackup] = (),
-        later: Sequence[LaterRestore] = (),
+        attempts: Sequence[FirstAttempt] = (),
         hints: LookupHints | None = None,
     ) -> None:
         self._settings = settings
         self._lookup_warnings = lookup_warnings
         self._listed = listed
-        self._later = later
+        self._attempts = attempts
         self._context = context
         self._server = RestoreServer(bao, settings.logins, context, retry or RestoreRetryPolicy())
         self._safety = SafetyBackup(
@@ -211,7 +211,7 @@ class RestoreFlow:
             return proposal
 
         proposal = self._server.retry(check_server)
-        self._safety.check_history(proposal, self._listed, self._later)
+        self._safety.check_history(proposal, self._listed, self._attempts)
         cluster_warnings = self._source.check_shared_folder(backup, proposal.leader.cluster_id)
         cluster_warnings += self._source.check_earlier_clusters(backup)
         self._safety.resolve_recipients(proposal)

@@ -15,7 +15,7 @@ from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import RestoreUnknownError, SafetyBackupError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError
 from bao_backup.core.restore.proposal import Proposal
-from bao_backup.core.restore.records import LaterRestore
+from bao_backup.core.restore.records import FirstAttempt
 from bao_backup.core.restore.repetition import DocumentHistory, check_not_repeated, read_history
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX
@@ -97,11 +97,11 @@ class SafetyBackup:
         return before
 
     def check_history(
-        self, proposal: Proposal, listed: Sequence[StoredBackup], later: Sequence[LaterRestore]
+        self, proposal: Proposal, listed: Sequence[StoredBackup], attempts: Sequence[FirstAttempt]
     ) -> None:
         """Look for earlier safety backups of an OpenBaoRestore, in the store and in `listed`. Writes nothing.
 
-        Raises like `check_not_repeated`, which also judges `later`, and SafetyBackupError if the store fails.
+        Raises like `check_not_repeated`, which also judges `attempts`, and SafetyBackupError for the store.
         """
         settings = self._settings
         if settings.accepted is None:
@@ -115,7 +115,7 @@ class SafetyBackup:
         except StorageError as error:
             raise SafetyBackupError(_describe_action(proposal), str(error)) from error
         self._history = read_history(settings, settings.accepted, listed)
-        check_not_repeated(settings, self._history, later, proposal)
+        check_not_repeated(settings, settings.accepted, self._history, attempts, proposal)
 
     def resolve_recipients(self, proposal: Proposal) -> None:
         """Determine the encryption recipients, if the target names none. Writes nothing.

@@ -124,6 +124,14 @@ def test_a_failed_document_runs_while_no_restore_has_succeeded(site, run_job, fa
     assert site.data["x"] == OLD
 
 
+def test_a_document_that_failed_long_ago_is_refused_until_it_is_renamed(site, run_job, fail_job):
+    fail_job(90 * 24 * 60)
+    refused = run_job(2)
+    assert (refused.reason, refused.exit_code, refused.safety_key) == ("RestoreRepeated", 4, "")
+    assert (site.data["x"], site.cluster.submissions) == (NEW, 0)
+    assert run_job(1, restore="tuesday").succeeded
+
+
 def test_a_restore_before_the_first_attempt_does_not_count(run_job, fail_job):
     assert run_job(3, restore="sunday").succeeded
     fail_job(-1)
