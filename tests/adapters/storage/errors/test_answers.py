@@ -32,6 +32,7 @@ from bao_backup.adapters.storage.s3 import codes as s3_codes
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
+from bao_backup.core.restore.rewording import options_to_fields
 from bao_backup.core.storage.providers import Provider
 
 TABLES: Mapping[str, StoreErrors] = {
@@ -656,6 +657,9 @@ def test_a_bare_403_raises_denied_with_a_hint_that_names_the_needed_permission(
     verb = error.doing.partition(f" {vendor}")[0]
     assert TABLES[vendor].permissions[verb] in error.hint
     assert error.hint.startswith("grant these credentials") == (verb != "delete")
+    assert options_to_fields(error.hint) == error.hint, (
+        "its options are those of policy store, not of restore"
+    )
 
 
 #: Matches a permission as the three providers spell them.

@@ -287,8 +287,8 @@ class ErrorTranslator:
         if verb == "delete" or permission == self._store.permissions.get("delete"):
             return f"this needs {permission}; if there is a prune Secret, use that, and let only that delete"
         return (
-            f"grant these credentials {permission}; bao-backup policy store prints the whole policy; "
-            "a secondary target needs --target-name, and a prune Secret --for prune"
+            f"grant these credentials {permission}; bao-backup policy store prints the whole policy, "
+            "with --target-name for a secondary target, and with --for prune for a prune Secret"
         )
 
 
