@@ -349,6 +349,16 @@ def test_the_alert_of_a_sealed_restore_outlasts_its_counter_and_a_new_pod(end):
     )
 
 
+def test_a_backup_does_not_end_the_alert_of_a_retired_seal_key():
+    def after_restore(ended):
+        restores = RestoreMetrics(0, 0, 0, 0, action_needed_at=ended, key_retired_at=ended)
+        return scrape(replace(BACKED_UP, last_backup_time=START + 2 * HOUR), restores=restores)
+
+    managers = {of_discovered_pod("a"): [(90, after_restore(START + HOUR)), (10, after_restore(None))]}
+    alert = 'ALERTS{alertname="BaoRestoreNeedsSomebody"}'
+    expect(replay(managers), *count_during([1, 89], alert, 1), *count_during([91], alert, 0), step="1m")
+
+
 # --- the reason ----------------------------------------------------------------------------------
 
 RULES = {

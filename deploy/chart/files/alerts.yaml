@@ -75,7 +75,8 @@ groups:
       - record: bao_backup:restore:action_needed
         expr: >-
           max without (instance, pod, node, pod_template_hash) (openbao_restore_action_needed_timestamp_seconds
-          unless openbao_backup_last_success_timestamp > openbao_restore_action_needed_timestamp_seconds)
+          unless openbao_backup_last_success_timestamp > openbao_restore_action_needed_timestamp_seconds
+          or openbao_restore_seal_key_retired_timestamp_seconds)
           or (bao_backup:restore:action_needed and bao_backup:cluster:unknown)
 
       - alert: BaoBackupTooOld
@@ -274,5 +275,5 @@ groups:
           summary: "A restore into {{ $labels.namespace }}/{{ $labels.name }} needs manual action."
           description: >-
             The server is sealed or would stay sealed after a restart, or the outcome of the restore is unknown. The
-            restore's status says what to do. The alert lasts an hour, and then until a backup has succeeded or the
-            `OpenBaoRestore` is deleted.
+            restore's status says what to do. The alert lasts an hour, and then until another `OpenBaoRestore` completes
+            or this one is deleted. Except after `SealKeyRetired`, a successful backup ends it, too.

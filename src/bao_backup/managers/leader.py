@@ -23,6 +23,7 @@ from bao_backup.adapters.kubernetes.runtime.stuck_jobs import StuckJobMonitor
 from bao_backup.adapters.kubernetes.runtime.watch import Watches
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.kubernetes import KubernetesError
+from bao_backup.core.errors.restore import SealKeyRetiredError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.health.finding import CompleteCommands, leave_commands_unchanged
 from bao_backup.core.reconcile.backup.observed import RecordEvent
@@ -151,8 +152,10 @@ class OperatorLeader:
     def cluster_metrics(self) -> list[ClusterMetrics]:
         """Return the metrics of each cluster."""
         zero_counts = RunCounts()
-        durations = last_restore_durations(self._runtime.cache.all_restores())
-        action_times = last_action_needed_times(self._runtime.cache.all_restores())
+        restores = self._runtime.cache.all_restores()
+        durations = last_restore_durations(restores)
+        action_times = last_action_needed_times(restores)
+        retired_key_times = last_action_needed_times(restores, {SealKeyRetiredError.reason})
         metrics = []
         for cached in list(self._runtime.cache.clusters.values()):
             counts = self._runtime.counts.get(cached.uid, zero_counts)
@@ -164,7 +167,9 @@ class OperatorLeader:
                     succeeded=counts.succeeded,
                     failed=counts.failed,
                     dropped=counts.dropped,
-                    restores=self._restore_metrics((cached.namespace, cached.name), durations, action_times),
+                    restores=self._restore_metrics(
+                        (cached.namespace, cached.name), durations, action_times, retired_key_times
+                    ),
                 )
             )
         return metrics
@@ -174,6 +179,7 @@ class OperatorLeader:
         cluster_key: ClusterKey,
         durations: Mapping[ClusterKey, timedelta],
         action_times: Mapping[ClusterKey, datetime],
+        retired_key_times: Mapping[ClusterKey, datetime],
     ) -> RestoreMetrics | None:
         """Return the metrics of a cluster's restores, or None if their CRD is not installed."""
         if not self._runtime.cache.has_restore_crd:
@@ -186,6 +192,7 @@ class OperatorLeader:
             sealed=counts.sealed,
             last_duration=durations.get(cluster_key),
             action_needed_at=action_times.get(cluster_key),
+            key_retired_at=retired_key_times.get(cluster_key),
         )
 
     # --- the loops ------------------------------------------------------------------------------

@@ -46,6 +46,8 @@ class RestoreMetrics(NamedTuple):
     last_duration: timedelta | None = None
     #: When the last restore ended that counts as sealed, or has an unknown outcome.
     action_needed_at: datetime | None = None
+    #: The same for SealKeyRetired alone. A backup does not mend that: it needs the retired key, too.
+    key_retired_at: datetime | None = None
 
 
 class ClusterMetrics(NamedTuple):
@@ -130,6 +132,14 @@ GAUGES: dict[str, tuple[str, Callable[[ClusterMetrics], float | None]]] = {
         lambda cluster: (
             cluster.restores.action_needed_at.timestamp()
             if cluster.restores and cluster.restores.action_needed_at
+            else None
+        ),
+    ),
+    "openbao_restore_seal_key_retired_timestamp_seconds": (
+        "Unix time of a restore that ended with SealKeyRetired, until another one completes.",
+        lambda cluster: (
+            cluster.restores.key_retired_at.timestamp()
+            if cluster.restores and cluster.restores.key_retired_at
             else None
         ),
     ),

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -172,6 +173,24 @@ def test_a_restores_outcome_is_counted_once_when_its_final_status_is_first_saved
     assert last_restore_durations(stage.clusters.cache.all_restores()) == lasted
     needs_action = {(stage.namespace, CLUSTER): ENDED} if counts.unknown or counts.sealed else {}
     assert last_action_needed_times(stage.clusters.cache.all_restores()) == needs_action
+
+
+@pytest.mark.parametrize(
+    ("other", "minutes_later", "lasts"),
+    [("RestoreSucceeded", 1, False), ("RestoreSucceeded", -1, True), ("RestoreFailed", 1, True)],
+)
+def test_a_retired_seal_key_needs_action_until_a_later_restore_completes(other, minutes_later, lasts):
+    def restore(reason: str, ended: datetime) -> Any:
+        condition = Condition(
+            type="RestoreComplete", status="False", reason=reason, message="x", last_transition_time=ended
+        )
+        status = RestoreStatus(completion_time=ended, conditions=(condition,))
+        return SimpleNamespace(namespace="vault", cluster=CLUSTER, read_status=lambda: status)
+
+    restores = [restore("SealKeyRetired", ENDED), restore(other, ENDED + timedelta(minutes=minutes_later))]
+    expected = {("vault", CLUSTER): ENDED} if lasts else {}
+    assert last_action_needed_times(restores) == expected
+    assert last_action_needed_times(restores, {"SealKeyRetired"}) == expected
 
 
 def test_a_restores_outcome_is_not_counted_if_saving_it_conflicts(stage: OnApiInMemory) -> None:

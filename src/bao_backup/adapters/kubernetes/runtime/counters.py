@@ -1,6 +1,6 @@
 """Counters of finished backups and restores, and the times of restores, for metrics."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
@@ -76,13 +76,29 @@ def last_restore_durations(restores: Iterable[CachedRestore]) -> dict[ClusterKey
     return {cluster: duration for cluster, (_, duration) in latest.items()}
 
 
-def last_action_needed_times(restores: Iterable[CachedRestore]) -> dict[ClusterKey, datetime]:
-    """Return the end of each cluster's last restore that counts as `sealed` or `unknown`."""
+def last_action_needed_times(
+    restores: Collection[CachedRestore], reasons: Collection[str] = _ACTION_REASONS
+) -> dict[ClusterKey, datetime]:
+    """Return the end of each cluster's last restore with one of the `reasons`, unless a later one completed.
+
+    The default reasons are those that count as `sealed` or `unknown`.
+    """
+    completed = _last_end_times(restores, {"RestoreSucceeded"})
+    return {
+        cluster: ended
+        for cluster, ended in _last_end_times(restores, reasons).items()
+        if ended >= completed.get(cluster, ended)
+    }
+
+
+def _last_end_times(
+    restores: Iterable[CachedRestore], reasons: Collection[str]
+) -> dict[ClusterKey, datetime]:
     latest: dict[ClusterKey, datetime] = {}
     for restore in restores:
         status = restore.read_status()
         ended = status.completion_time
-        if ended and any(condition.reason in _ACTION_REASONS for condition in status.conditions):
+        if ended and any(condition.reason in reasons for condition in status.conditions):
             cluster = (restore.namespace, restore.cluster)
             latest[cluster] = max(ended, latest.get(cluster, ended))
     return latest
