@@ -67,6 +67,9 @@ class DyingRuntime:
     async def start_task(self, uid: str, run: StartTask) -> None:
         await self._hand_on("start_task", self._runtime.start_task(uid, run))
 
+    def queue_maintenance(self, uid: str, *, waiting: bool) -> None:
+        self._runtime.queue_maintenance(uid, waiting=waiting)
+
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
         await self._hand_on("delete_run", self._runtime.delete_run(uid, run))
 

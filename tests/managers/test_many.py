@@ -158,6 +158,41 @@ def cpu_seconds(pid: int) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
+def test_the_end_of_a_scrub_wakes_the_cluster_that_has_waited_longest(site: Site) -> None:
+    """A cluster whose next scrub is due overtakes nobody, and a paused one gives up its place."""
+    clock = Time()
+    runtime = site.runtime(clock)
+    documents = [site.document(name, scrub={"schedule": "* * * * *"}) for name in "abcd"]
+    runtime.apply_documents(documents, [])
+    a, b, c, d = sorted(runtime.documents.entries, key=lambda uid: runtime.documents.entries[uid].name)
+
+    def reconcile_all(*uids: str) -> set[str]:
+        """Return those of the clusters that have an active scrub afterwards."""
+        for uid in uids:
+            asyncio.run(reconcile(runtime, clock, uid))
+        statuses = {uid: asyncio.run(runtime.observe(uid))[0].status for uid in uids}
+        return {uid for uid, status in statuses.items() if status.scrub and status.scrub.active}
+
+    def end_scrub() -> set[str]:
+        """Return the clusters that the end of the active scrub wakes."""
+        site.until(
+            "the scrub's end", lambda: not any(map(runtime.executors.is_running, runtime.runs.list_open()))
+        )
+        clock.pass_(60)
+        return runtime.poll()
+
+    reconcile_all(a, b, c, d)
+    clock.pass_(60)
+    assert reconcile_all(a, d, c, b) == {a}
+    documents[3]["spec"]["paused"] = True
+    runtime.apply_documents(documents, [])
+    reconcile_all(d)
+    assert end_scrub() == {a, c}
+    assert reconcile_all(a, b, c) == {c}
+    assert end_scrub() == {c, b}
+    runtime.close()
+
+
 # --- trouble with the state folder -------------------------------------------------------------
 
 

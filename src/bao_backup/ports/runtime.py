@@ -53,6 +53,10 @@ class Runtime(Protocol):
         """
         ...
 
+    def queue_maintenance(self, uid: str, *, waiting: bool) -> None:
+        """Note whether the cluster has maintenance that waits for `Observed.has_maintenance_capacity`."""
+        ...
+
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
         """Move a finished run or task to the history, once its result is in the status.
 

@@ -215,6 +215,9 @@ class MemoryRuntime:
             runs[run.name] = None
             self.checks.append((uid, run))
 
+    def queue_maintenance(self, uid: str, *, waiting: bool) -> None:
+        """No other cluster's maintenance is in the way."""
+
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
         cluster = self._cluster(uid)
         if cluster.runs.get(run.name) is not None:

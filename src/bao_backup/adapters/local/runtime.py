@@ -86,6 +86,7 @@ class LocalRuntime:
         self.documents = ClusterDocuments(check, self._load_stored_documents())
         self.executors = Executors(folder / "runs", self.runs, clock)
         self._limit = ConcurrencyLimit(max_runs)
+        self._maintenance_limit = ConcurrencyLimit(1)
         #: The clusters whose changed document is not in the database yet.
         self._unsaved_uids: set[str] = set()
         self._reported_finished: set[tuple[str, str]] = set()
@@ -131,6 +132,7 @@ class LocalRuntime:
         self.database.set_file_problems(self.documents.file_problems)
         for uid in previous_uids - self.documents.entries.keys():
             self._limit.remove(uid)
+            self._maintenance_limit.remove(uid)
             self._record_event(uid, _DOCUMENT_REMOVED_EVENT)
         changed = self._unsaved_uids
         self._unsaved_uids = set()
@@ -150,7 +152,7 @@ class LocalRuntime:
         row = self._get_row(uid)
         entry = self._get_entry(row)
         self._limit.try_track(uid, row.status)
-        self._limit.running = self._busy_clusters()
+        self._count_running()
         runs = self.executors.observe_runs(uid)
         trigger = self.requests.oldest_pending(uid)
         observed = Observed(
@@ -170,7 +172,8 @@ class LocalRuntime:
             gate=self.requests.gate_state(uid, trigger),
             can_probe_health=True,
             has_capacity=self._limit.admits(uid),
-            has_maintenance_capacity=not any(is_maintenance_run(row.name) for row in self._active_runs()),
+            has_maintenance_capacity=not self._maintenance_limit.running
+            and self._maintenance_limit.admits(uid),
             stopping=self.stopping,
         )
         return observed, str(row.version)
@@ -211,6 +214,8 @@ class LocalRuntime:
         document = self._get_entry(self._get_row(uid)).document
         if document is None or document.spec.backup is None:
             raise InternalError(f"start {run.name}", "the cluster has no valid document")
+        if is_maintenance_run(run.name):  # the cluster's other maintenance goes to the back of the queue
+            self._maintenance_limit.set_waiting(uid, waiting=False)
         start_run = StartRun(
             name=run.name,
             key="",
@@ -225,6 +230,9 @@ class LocalRuntime:
         command = build_task_command(task, document.spec.backup)
         environment = self._build_environment(document, start_run, run.cluster_id)
         self.executors.start(uid, run.name, command.deadline_seconds, environment, command.arguments)
+
+    def queue_maintenance(self, uid: str, *, waiting: bool) -> None:
+        self._maintenance_limit.set_waiting(uid, waiting=waiting)
 
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
         row = next((row for row in self.runs.list_open(uid) if row.name == run.name), None)
@@ -259,7 +267,7 @@ class LocalRuntime:
     def poll(self) -> set[str]:
         """Return the uids of the clusters to requeue because something changed since the last poll.
 
-        For example, a run finished, a request arrived, or the concurrency limit has capacity for them. Also
+        For example, a run finished, a request arrived, or a concurrency limit has capacity for them. Also
         kills overdue runs, and drops removed clusters whose runs have finished.
         """
         changed = self._poll_restore_locks() | self._interrupt_abandoned_runs()
@@ -277,8 +285,9 @@ class LocalRuntime:
             self._data_version = version
             changed |= self.requests.pending_uids()
         self._drop_removed_clusters()
-        self._limit.running = self._busy_clusters()
-        return changed | self._limit.wake_next(self._clock.monotonic())
+        self._count_running()
+        now = self._clock.monotonic()
+        return changed | self._limit.wake_next(now) | self._maintenance_limit.wake_next(now)
 
     def _interrupt_abandoned_runs(self) -> set[str]:
         """Interrupt, once, each run whose upgrade gate (the command that waits for it) has exited.
@@ -298,13 +307,15 @@ class LocalRuntime:
                 self.executors.interrupt(uid, run)
         return {uid for uid, _, _ in newly_abandoned}
 
-    def _busy_clusters(self) -> set[str]:
-        """Return the clusters that count against the concurrency limit: with an active attempt or process.
+    def _count_running(self) -> None:
+        """Tell the limits which clusters count against them: those with an active attempt or process.
 
-        Maintenance runs do not count, because they must never delay a backup.
+        Maintenance runs have a limit of their own, because they must never delay a backup.
         """
-        with_process = {row.uid for row in self._active_runs() if not is_maintenance_run(row.name)}
-        return (
+        active = self._active_runs()
+        self._maintenance_limit.running = {row.uid for row in active if is_maintenance_run(row.name)}
+        with_process = {row.uid for row in active if not is_maintenance_run(row.name)}
+        self._limit.running = (
             self.clusters.locked_uids(LOCK_HOLDER)
             | with_process
             | self.executors.clusters_with_orphans(self.managed_uids)

@@ -43,6 +43,7 @@ async def reconcile(runtime: Runtime, clock: Clock, uid: str) -> datetime | None
     failure = await _execute_all(decision.actions, partial(_execute_action, runtime, uid))
     if failure is not None:
         raise failure
+    runtime.queue_maintenance(uid, waiting=decision.maintenance_waits)
     return decision.requeue_at
 
 

@@ -242,6 +242,9 @@ class World:
     async def start_task(self, _uid: str, run: StartTask) -> None:
         self._act(run)
 
+    def queue_maintenance(self, _uid: str, *, waiting: bool) -> None:
+        """No other cluster's maintenance is in the way."""
+
     async def delete_run(self, _uid: str, run: DeleteRun) -> None:
         self._act(run)
 

@@ -205,11 +205,11 @@ class _Mortal:
     def __getattr__(self, name: str) -> Callable[..., Awaitable[Any]]:
         method: Callable[..., Awaitable[Any]] = getattr(self._runtime, name)
 
-        def call(*arguments: Any) -> Awaitable[Any]:
+        def call(*arguments: Any, **named: Any) -> Awaitable[Any]:
             if self._calls == self._world.dies_at:
                 raise Died
             self._calls += 1
             self._world.meanwhile.pop(name, lambda: None)()
-            return method(*arguments)
+            return method(*arguments, **named)
 
         return call

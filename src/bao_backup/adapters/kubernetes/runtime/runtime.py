@@ -237,6 +237,9 @@ class KubernetesRuntime:
             now = self._clock.now()
             self._record_rejected_run(uid, run.name, build_failure_result(error, started=now, finished=now))
 
+    def queue_maintenance(self, uid: str, *, waiting: bool) -> None:
+        """Do nothing: on Kubernetes, no cluster's maintenance waits for another's."""
+
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
         rejected = self._rejected_runs.get(uid, {}).pop(run.name, None)
         if rejected is not None and task_of_run(run.name) is None:

@@ -56,7 +56,11 @@ class ConcurrencyLimit:
             self.running.add(uid)
         else:
             self.running.discard(uid)
-        if waiting is not None and waiting.reason == TOO_MANY_RUNS:
+        self.set_waiting(uid, waiting=waiting is not None and waiting.reason == TOO_MANY_RUNS)
+
+    def set_waiting(self, uid: str, *, waiting: bool) -> None:
+        """Add the cluster to the queue, or remove it. One that is queued already keeps its place."""
+        if waiting:
             self._queue.setdefault(uid, None)
         else:
             self._queue.pop(uid, None)

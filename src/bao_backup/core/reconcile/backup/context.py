@@ -21,6 +21,7 @@ class ReconcileContext:
         now: the time of the decision.
         status: the status to write.
         start_blocked: whether the current attempt's run has failed to start; `status.waiting` says why.
+        maintenance_waits: whether maintenance is due, but must wait for other maintenance.
         actions: the actions to execute, in order, once the status is written.
     """
 
@@ -30,6 +31,7 @@ class ReconcileContext:
         self.status = observed.status
         self.actions: list[Action] = []
         self.start_blocked = False
+        self.maintenance_waits = False
 
     @property
     def document(self) -> OpenBaoCluster | None:

@@ -126,6 +126,7 @@ def _build_decision(context: ReconcileContext, *requeue_times: datetime | None) 
         lock=_desired_lock(context),
         actions=tuple(context.actions),
         requeue_at=min(candidates, default=None),
+        maintenance_waits=context.maintenance_waits,
     )
 
 

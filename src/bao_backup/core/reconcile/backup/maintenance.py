@@ -42,7 +42,7 @@ from bao_backup.core.verify.scrub import NOTHING_READ
 
 #: A run that does not exist this long after its start is considered lost.
 LOST_AFTER = timedelta(minutes=5)
-#: The delay before checking whether another maintenance run has finished.
+#: The delay before checking whether another maintenance run has finished. A runtime wakes the cluster sooner.
 REQUEUE_AFTER = timedelta(seconds=60)
 #: The delay before retrying a failed copy that has no schedule.
 RETRY_COPY_AFTER = timedelta(minutes=15)
@@ -181,6 +181,7 @@ def _start_if_due(
     if not observed.has_maintenance_capacity or any(
         _get_status(context, other).active for other in _list_kinds(context)
     ):
+        context.maintenance_waits = True
         return status, now + REQUEUE_AFTER
     _start_task(context, kind, name)
     context.add_event(f"{kind.event}Started", name)

@@ -205,6 +205,8 @@ class Decision[S, A](Value, frozen=True, kw_only=True):
     actions: tuple[A, ...] = ()
     #: When to reconcile again if nothing changes. None means only after a change.
     requeue_at: datetime | None = None
+    #: For a cluster: whether maintenance is due, but must wait for other maintenance.
+    maintenance_waits: bool = False
 
 
 #: The return type of `decide`.
