@@ -244,6 +244,7 @@ def test_only_a_backup_that_shrank_beyond_the_limit_is_marked_and_suspends_reten
     assert run.written.shrunk == (KEY.rpartition("/")[2] if marked else "")
     assert run.site.proven() == ({EARLIER, KEY} if marked else {KEY})
     assert any("lost 37 of 40 entries" in warning for warning in run.written.warnings) == marked
+    assert warnings_to_notify(run.written) == ()
 
 
 def test_a_run_warns_about_an_existing_shrunk_mark_without_a_notification(run: Run) -> None:

@@ -186,7 +186,7 @@ def _result_without_retention(
     """Return a successful result for a backup that was stored before its store stopped responding."""
     fault = f"the store stopped responding after the backup: {error.why}"
     receipt = completed.receipt
-    return build_backup_result(
+    result = build_backup_result(
         receipt,
         started=now,
         finished=now,
@@ -194,6 +194,7 @@ def _result_without_retention(
         warnings=(*settings.warnings, *completed.warnings, fault),
         retention=RetentionOutcome(kept=0, failed=(fault,)) if settings.retention else None,
     )
+    return replace(result, repetitions=result.retention.failed if result.retention else ())
 
 
 def _finish_backup(
@@ -215,6 +216,7 @@ def _finish_backup(
     backups = diagnosis.backups
     fault = diagnosis.fault
     retention = None
+    not_dropped: tuple[str, ...] = ()
     if settings.retention is not None:
         if fault:
             # It is unknown whether the new backup has lost data, so nothing may be deleted.
@@ -232,7 +234,8 @@ def _finish_backup(
                 retention_warnings.append,
             )
             warnings += tuple(retention_warnings)
-        warnings += tuple(f"not dropped: {line}" for line in retention.failed)
+        not_dropped = tuple(f"not dropped: {line}" for line in retention.failed)
+        warnings += not_dropped
     elif fault:
         warnings += (fault,)
     result = build_backup_result(
@@ -251,6 +254,7 @@ def _finish_backup(
         loss=diagnosis.loss,
         forked=diagnosis.forked,
         restores=diagnosis.restores,
+        repetitions=(*diagnosis.repetitions, *not_dropped),
         encryption_stopped=diagnosis.encryption_stopped,
         last_verified=diagnosis.last_verified,
         last_drilled=last_drill.time if last_drill else None,

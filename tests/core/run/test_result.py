@@ -25,6 +25,7 @@ from bao_backup.core.run.result import (
     decode_result,
     encode_result,
 )
+from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.server.nodes import Leader
 
 NOON = datetime(2026, 11, 22, 12, tzinfo=UTC)
@@ -116,6 +117,46 @@ def test_an_oversized_result_has_its_message_truncated_and_its_warnings_shortene
     assert read.warnings[-1] == f"and {10 - len(read.warnings)} more"
     assert 3500 - 303 < len(encode_result(result)) <= 3500, "no further warning would fit"
     assert read.key == KEY
+
+
+def round_trip(result: Result) -> Result:
+    """Return the result as a manager reads it."""
+    body = encode_result(result)
+    read = decode_result(body)
+    assert read is not None
+    assert len(body) <= MAX_RESULT_BYTES
+    return read
+
+
+@pytest.mark.parametrize("real", [(), ("w" * 400, "the token was not revoked")])
+@pytest.mark.parametrize("count", [1, 24])
+def test_repetitions_neither_notify_nor_displace_another_warning(real: tuple[str, ...], count: int) -> None:
+    losses = tuple(f"mount {number} lost " + "x" * 150 for number in range(count))
+    read = round_trip(small(warnings=(*losses, *real), repetitions=losses))
+    assert (warnings_to_notify(read), read.warnings[0]) == (real, losses[0])
+
+
+def test_notes_give_way_to_warnings_and_their_omission_notifies_nobody() -> None:
+    notes = tuple(f"not checked: {number} " + "x" * 200 for number in range(30))
+    assert warnings_to_notify(round_trip(small(warnings=(*notes, "real")))) == ("real",)
+
+
+@pytest.mark.parametrize(("key_length", "announced"), [(50, 5), (1000, 5), (1700, 1)])
+def test_the_announcement_of_a_restore_survives_other_warnings_once(key_length: int, announced: int) -> None:
+    restores = tuple(f"restore {number} " + "r" * 160 for number in range(5))
+    others = tuple(f"warning {number} " + "w" * 500 for number in range(9))
+    result = small(key="k" * key_length, restores=restores, warnings=restores + others)
+    read = round_trip(result)
+    assert read.restores == restores[:announced]
+    assert not any(warning.startswith("restore") for warning in warnings_to_notify(read))
+
+
+def test_a_result_of_an_earlier_release_sends_all_its_warnings() -> None:
+    fields = json.loads(encode_result(small(warnings=("backup has shrunk: much",))))
+    del fields["repetitions"]
+    read = decode_result(json.dumps(fields).encode())
+    assert read is not None
+    assert warnings_to_notify(read) == ("backup has shrunk: much",)
 
 
 def test_a_successful_backup_result_takes_key_size_and_raft_position_from_the_receipt() -> None:

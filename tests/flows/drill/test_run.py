@@ -28,6 +28,8 @@ from bao_backup.core.errors.drill import (
 from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.health.finding import Code, failure_finding
+from bao_backup.core.health.remedies import first_backup_name
+from bao_backup.executor.tasks import drill as drill_task
 from bao_backup.executor.tasks.drill import generate_seal
 from bao_backup.flows.barrier.entries import read_until
 from bao_backup.flows.barrier.reseal import reseal
@@ -208,6 +210,22 @@ def test_a_backup_that_fails_twice_while_the_control_passes_fails_the_drill(call
     statement = bench.drill.build_attestation(raised.value)
     assert statement.level == ("" if call == "load" else "Loaded")
     assert (statement.passed, statement.reason, statement.product) == (False, "DrillFailed", "OpenBao")
+
+
+@pytest.mark.parametrize(("healthy", "reason"), [(2, "DrillFailed"), (0, "DrillInconclusive")])
+def test_a_failed_drills_finding_names_the_backup(
+    monkeypatch: pytest.MonkeyPatch, healthy: int, reason: str
+) -> None:
+    controls = [MemoryDrillServer() for _ in range(healthy)]
+    bench = Bench(failing("load"), *controls, *(failing("load") for _ in range(3)))
+    monkeypatch.setattr(drill_task, "Drill", lambda *_: bench.drill)
+    with pytest.raises(BaoBackupError) as raised:
+        drill_task.execute(
+            drill_task.DrillRequest(lambda _: bench.source), bench.source, bench.source.context
+        )
+    error = raised.value
+    finding = failure_finding(Code.DRILL_FAILED, datetime.now(UTC), "drill", error.reason, error.message)
+    assert (finding.reason, first_backup_name(finding.message)) == (reason, KEY.rpartition("/")[2])
 
 
 @pytest.mark.parametrize("call", CALLS)

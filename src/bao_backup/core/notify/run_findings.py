@@ -62,7 +62,7 @@ def run_findings(run: RunReport) -> Iterator[Finding]:
             yield failure_finding(
                 code, finished, work, result.reason, result.message, urgent=True, subject=name
             )
-    if warnings := warnings_to_notify(run.result, reports_holds=command == "backup"):
+    if warnings := warnings_to_notify(run.result):
         yield run_warning_finding(command, finished, warnings)
     if command == "backup" and run.result.succeeded:
         yield from _backup_findings(run)

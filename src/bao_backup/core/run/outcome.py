@@ -18,8 +18,6 @@ from bao_backup.core.values import Moment, Value
 NOT_CHECKED_PREFIX = "not checked: "
 #: The suffix of a dry run's message.
 DRY_RUN_NOTICE = "this is a dry run: nothing was changed"
-#: The prefix of warnings about data missing from a backup. The finding `InventoryDropped` covers these.
-SHRUNK_PREFIX = "backup has shrunk: "
 
 #: The failure reasons whose cause is visible in a listing.
 DAMAGED_OR_LOST_REASONS = DAMAGE_REASONS | {ObjectNotFoundError.reason}
@@ -104,6 +102,9 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: For a backup and a copy: whether the bucket reports no default lock, although `s3.objectLock` is set.
     lock_missing: bool = False
     warnings: tuple[str, ...] = ()
+    #: The warnings, other than `restores`, that repeat a finding. They raise no alert of their own, and are
+    #: the first to go from a result that is too long. Releases up to 0.11.0 omit it.
+    repetitions: tuple[str, ...] = ()
     #: When the credentials of a backup or a check expire, the earliest first.
     expiries: tuple[Expiry, ...] = ()
     #: For a backup and a scrub: the last checks that a stored backup passed, as far as the run knows.
@@ -152,6 +153,10 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
         if self.loss:
             return self.loss
         return f"{self.shrunk} has shrunk" if self.shrunk else ""
+
+    def is_repetition(self, warning: str) -> bool:
+        """Whether a finding reports what this warning says."""
+        return warning in self.repetitions or warning in self.restores
 
     @property
     def succeeded(self) -> bool:

@@ -30,10 +30,18 @@ class _Limits(NamedTuple):
     message_bytes: int
     list_items: int
     item_bytes: int
+    #: The number of announced restores. No later backup repeats them, so warnings never displace them.
+    restores: int
 
 
 #: Tried in this order until the result fits. The last one always fits.
-_TRUNCATION_STEPS = (_Limits(1200, 3, 300), _Limits(1000, 3, 100), _Limits(600, 1, 100), _Limits(300, 0, 0))
+_TRUNCATION_STEPS = (
+    _Limits(1200, 3, 300, 5),
+    _Limits(1000, 3, 100, 5),
+    _Limits(600, 1, 100, 5),
+    _Limits(300, 0, 0, 1),
+)
+_MAX_ANNOUNCEMENT_BYTES = 300
 #: A key has at most 1,024 bytes, and each byte may need an escape.
 _MAX_ENCODED_KEY_BYTES = 2 * MAX_KEY_BYTES
 _MAX_NAME_BYTES = 100
@@ -191,7 +199,7 @@ def build_failure_result(  # noqa: PLR0913 - fields of the result that are not i
 
 def encode_result(result: Result) -> bytes:
     """Encode the result as JSON of at most 3,500 bytes. Long texts and lists are shortened."""
-    loosest = _Limits(MAX_RESULT_BYTES, MAX_RESULT_BYTES, MAX_RESULT_BYTES)
+    loosest = _Limits(MAX_RESULT_BYTES, MAX_RESULT_BYTES, MAX_RESULT_BYTES, MAX_RESULT_BYTES)
     for limits in (loosest, *_TRUNCATION_STEPS):
         body = msgspec.json.encode(_truncate_result(result, limits))
         if len(body) <= MAX_RESULT_BYTES:
@@ -206,8 +214,8 @@ def _encode_with_more_warnings(result: Result, limits: _Limits) -> bytes:
     Managers do not read the log, so they see only the warnings in the result.
     """
     largest_body = b""
-    omitted = len(result.warnings) - limits.list_items if limits.list_items else 0
-    for extra_count in range(1, omitted + 1):
+    most = len(result.warnings) if limits.list_items else 0
+    for extra_count in range(1, most + 1):
         body = msgspec.json.encode(_truncate_result(result, limits, extra_count))
         if len(body) > MAX_RESULT_BYTES:
             break
@@ -250,7 +258,7 @@ def _truncate_result(result: Result, limits: _Limits, more_warnings: int = 0) ->
     """Return the result with its texts and lists shortened to the limits.
 
     Values that would be wrong if shortened, such as object keys, are dropped instead. `more_warnings` is the
-    number of warnings to keep in addition to `limits.list_items`.
+    number of warnings to keep in addition to those that `limits` allows.
     """
     retention = result.retention
     if retention is not None:
@@ -263,8 +271,10 @@ def _truncate_result(result: Result, limits: _Limits, more_warnings: int = 0) ->
             more_dropped=retention.dropped_count - len(dropped),
             more_failed=retention.failed_count - len(failed),
         )
-    warnings = _truncate_list(result.warnings, limits._replace(list_items=limits.list_items + more_warnings))
-    omitted = len(result.warnings) - len(warnings)
+    warnings = _truncate_warnings(result, limits, more_warnings)
+    restores = tuple(
+        _truncate_text(line, _MAX_ANNOUNCEMENT_BYTES) for line in result.restores[: limits.restores]
+    )
     return replace(
         result,
         reason=_truncate_text(result.reason, _MAX_NAME_BYTES),
@@ -279,7 +289,7 @@ def _truncate_result(result: Result, limits: _Limits, more_warnings: int = 0) ->
         if limits.list_items and _json_size(result.loss) <= limits.message_bytes // 2
         else "",
         forked=_truncate_text(result.forked, limits.item_bytes),
-        restores=_truncate_list(result.restores, limits),
+        restores=restores,
         sha256=_truncate_text(result.sha256, _MAX_NAME_BYTES),
         server_version=_truncate_text(result.server_version, _MAX_NAME_BYTES),
         server_product=_truncate_text(result.server_product, _MAX_NAME_BYTES),
@@ -290,8 +300,33 @@ def _truncate_result(result: Result, limits: _Limits, more_warnings: int = 0) ->
         stale_standbys=_truncate_standbys(result.stale_standbys, limits),
         keys=_truncate_proof(result.keys, limits),
         expiries=result.expiries if limits.list_items else result.expiries[:1],
-        warnings=(*warnings, f"and {omitted} more") if omitted else warnings,
+        warnings=warnings,
+        repetitions=tuple(line for line in warnings if result.is_repetition(line) and line not in restores),
     )
+
+
+def _truncate_warnings(result: Result, limits: _Limits, more: int) -> tuple[str, ...]:
+    """Return the most important warnings in their order, and a line that counts the omitted ones.
+
+    Repetitions go first, and are not counted: their finding says it all. Notes of what was not checked go
+    next. Only `more` can make room for a repetition, which is kept whole, so that it stays recognisable.
+    """
+    lines = result.warnings
+    is_repetition = [result.is_repetition(line) for line in lines]
+    ranked = sorted(
+        range(len(lines)), key=lambda at: (is_repetition[at], lines[at].startswith(NOT_CHECKED_PREFIX))
+    )
+    original_count = is_repetition.count(False)
+    kept_count = min(limits.list_items, original_count) + more
+    kept = tuple(
+        lines[at] if is_repetition[at] else _truncate_text(lines[at], limits.item_bytes)
+        for at in sorted(ranked[:kept_count])
+    )
+    omitted = ranked[kept_count:original_count]
+    if not omitted:
+        return kept
+    prefix = NOT_CHECKED_PREFIX if lines[omitted[0]].startswith(NOT_CHECKED_PREFIX) else ""
+    return (*kept, f"{prefix}and {len(omitted)} more")
 
 
 def _truncate_proof(keys: KeysProof | None, limits: _Limits) -> KeysProof | None:

@@ -134,6 +134,7 @@ def _back_up_and_copy(
         f"the target {failure.name} failed, so the backup went to {name}: {failure.message}"
         for failure in failures
     ]
+    repetitions = list(warnings)
     result = replace(result, target="" if name == PRIMARY else name)
     failed_targets = {failure.name for failure in failures}
     for target, copied in _copy_all(
@@ -142,8 +143,12 @@ def _back_up_and_copy(
         targets.results[target] = copied
         if not copied.succeeded:
             failures.append(_target_failure(target, copied))
-            warnings.append(f"the copy to the target {target} failed: {failures[-1].message}")
-        warnings += (f"the copy to the target {target}: {warning}" for warning in copied.warnings)
+            failed = f"the copy to the target {target} failed: {failures[-1].message}"
+            warnings.append(failed)
+            repetitions.append(failed)
+        prefix = f"the copy to the target {target}: "
+        warnings += (prefix + warning for warning in copied.warnings)
+        repetitions += (prefix + warning for warning in copied.repetitions)
         result = replace(
             result,
             shrunk=result.shrunk or copied.shrunk,
@@ -152,7 +157,12 @@ def _back_up_and_copy(
             pin_not_exempt=result.pin_not_exempt or copied.pin_not_exempt,
             lock_missing=result.lock_missing or copied.lock_missing,
         )
-    result = replace(result, failed_targets=tuple(failures), warnings=(*warnings, *result.warnings))
+    result = replace(
+        result,
+        failed_targets=tuple(failures),
+        warnings=(*warnings, *result.warnings),
+        repetitions=(*repetitions, *result.repetitions),
+    )
     return RunOutcome(result, None)
 
 

@@ -425,7 +425,12 @@ def _describe_anomalies(request: CopyRequest, sources: Sequence[CopySource], rou
     if new_plain_copies and first_plain_after_encryption(
         sorted((*new_plain_copies, *copies), key=age_sort_key, reverse=True)
     ):
-        yield f"in {request.destination.location}, {ENCRYPTION_STOPPED}"
+        yield describe_plain_copies(request.destination)
+
+
+def describe_plain_copies(destination: OpenTarget) -> str:
+    """Return the warning that unencrypted copies follow encrypted ones."""
+    return f"in {destination.location}, {ENCRYPTION_STOPPED}"
 
 
 def _describe_newer_copy(

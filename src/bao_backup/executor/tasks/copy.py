@@ -14,6 +14,7 @@ from bao_backup.core import shell
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import count_damaged
 from bao_backup.core.catalog.names import display_id, plain_key
+from bao_backup.core.catalog.plaintext import first_plain_after_encryption
 from bao_backup.core.catalog.selection import newest_good
 from bao_backup.core.errors.base import BaoBackupError, PartialSuccessError
 from bao_backup.core.errors.storage import StorageError
@@ -32,6 +33,7 @@ from bao_backup.executor.targets.copy_plan import (
     CopyPlan,
     CopyRequest,
     CopySource,
+    describe_plain_copies,
     plan_route,
     select_in_target,
 )
@@ -86,6 +88,8 @@ class CopyOutcome:
     holdings: Holdings | None = None
     #: Whether the destination's bucket lacks the default lock that `s3.objectLock` declares.
     lock_missing: bool = False
+    #: See `Result.repetitions`.
+    repetitions: tuple[str, ...] = ()
 
     @property
     def verdicts(self) -> list[VerifiedBackup]:
@@ -143,14 +147,13 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
         # A routine copy has not failed: its result tells the manager or the backup run.
         error = None if request.routine else _find_failed_guarantee(outcomes, missing_lock)
     warnings += _describe_gap(destination, too_old, planned.copies)
+    hold_warnings = tuple(_describe_destination_holds(destination, copies, planned.sources))
     return CopyOutcome(
         location=destination.location,
         routes=outcomes,
         error=error,
-        warnings=(
-            *dict.fromkeys(warnings),
-            *_describe_destination_holds(destination, copies, planned.sources),
-        ),
+        warnings=(*dict.fromkeys(warnings), *hold_warnings),
+        repetitions=_find_repetitions(request, planned, hold_warnings),
         too_old=len({plain_key(backup.key) for backup in too_old}),
         sources=tuple(source.selected.target.location for source in planned.sources),
         holds=_find_holds(destination, copies),
@@ -182,6 +185,19 @@ def _hand_over_restores(request: CopyRequest, planned: CopyPlan, context: RunCon
         context.reporter.report(f"cannot copy the restore records into the primary target: {error.why}")
 
 
+def _find_repetitions(
+    request: CopyRequest, planned: CopyPlan, hold_warnings: tuple[str, ...]
+) -> tuple[str, ...]:
+    """Return the warnings that would repeat a finding. The command `copy` has no findings but its failure."""
+    if not request.routine:
+        return ()
+    plain_copies = describe_plain_copies(request.destination)
+    # If the source has stopped encrypting, too, its backup has raised `EncryptionStopped`.
+    if plain_copies in planned.warnings and first_plain_after_encryption(planned.sources[0].backups):
+        return (*hold_warnings, plain_copies)
+    return hold_warnings
+
+
 def _find_failed_guarantee(
     outcomes: Sequence[RouteOutcome], missing_lock: PartialSuccessError | None
 ) -> PartialSuccessError | None:
@@ -200,6 +216,7 @@ def outcome_when_not_due(request: CopyRequest, planned: CopyPlan) -> CopyOutcome
         None,
         warnings,
         holds=_find_holds(request.destination, planned.copies),
+        repetitions=warnings,
     )
 
 
@@ -229,6 +246,7 @@ def build_result(outcome: CopyOutcome, started: datetime, finished: datetime) ->
     return msgspec.structs.replace(
         result,
         **outcome.holds._asdict(),
+        repetitions=outcome.repetitions,
         damaged=outcome.damaged,
         left_out=sum(route.broken for route in outcome.routes),
         holdings=outcome.holdings,

@@ -2,8 +2,8 @@
 
 import secrets
 import tempfile
-from collections.abc import Callable
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
@@ -16,8 +16,14 @@ from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
 from bao_backup.core.documents.maintenance import Canary
 from bao_backup.core.drill.result import DrillResult
+from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.drill import DrillFailedError
+from bao_backup.core.errors.drill import (
+    CanaryError,
+    DrillFailedError,
+    DrillInconclusiveError,
+    MountsNotServedError,
+)
 from bao_backup.core.errors.keys import DRILL_IDENTITY_HINT, IdentityError
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.executor.attestations import record_attestation
@@ -75,7 +81,8 @@ def execute(request: DrillRequest, source: SnapshotSource, _context: RunContext)
         scratch = stack.enter_context(tempfile.TemporaryFile(prefix="bao-backup-drill-"))  # noqa: SIM115
     drill = Drill(source, partial(open_drill_server, request.server_binary), scratch)
     try:
-        result = _run_drill(request, source, drill)
+        with _naming_backup(source):
+            result = _run_drill(request, source, drill)
     except DrillFailedError as error:
         for warning in _attest(request, source, drill, error):
             source.context.reporter.report(f"warning: {warning}")
@@ -108,6 +115,16 @@ def build_result(drill: DrillResult, started: datetime, finished: datetime) -> R
         recovery_seconds=drill.recovery_seconds,
         warnings=(*drill.warnings, *(f"not checked: {subject}" for subject in drill.not_checked)),
     )
+
+
+@contextmanager
+def _naming_backup(source: SnapshotSource) -> Iterator[None]:
+    """Add the backup's key to the errors of the drill's server, which does not know it."""
+    try:
+        yield
+    except (DrillFailedError, DrillInconclusiveError, MountsNotServedError, CanaryError) as error:
+        error.doing += f" for {printable(source.stored.key)}"
+        raise
 
 
 def _run_drill(request: DrillRequest, source: SnapshotSource, drill: Drill) -> DrillResult:

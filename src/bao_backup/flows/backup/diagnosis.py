@@ -35,6 +35,8 @@ class TargetDiagnosis(NamedTuple):
     #: Why it is unknown whether the new backup has lost data. Empty if that is known.
     fault: str
     warnings: tuple[str, ...]
+    #: Those of them that repeat a finding.
+    repetitions: tuple[str, ...]
     holdings: Holdings | None
     #: The number of damaged or lost backups. None if the listing failed.
     damaged: int | None
@@ -65,29 +67,31 @@ def diagnose_target(
     The path `credentials` and `target_name` are for printed commands.
     """
     receipt = completed.receipt
-    warnings: tuple[str, ...] = ()
+    holds: tuple[str, ...] = ()
     backups, fault = _list_backups(settings.prefix, store, completed)
     loss = describe_loss(store, backups)
     forked = describe_fork(store, backups)
     if watch.lost_areas:
-        warnings += watch.describe_loss(settings, receipt, credentials)
+        holds += watch.describe_loss(settings, receipt, credentials)
     elif loss:
-        warnings += (describe_loss_hold(loss, forked),)
+        holds += (describe_loss_hold(loss, forked),)
     if forked:
-        warnings += (f"{forked}; retention is on hold: {fork_hint(forked)}",)
+        holds += (f"{forked}; retention is on hold: {fork_hint(forked)}",)
+    warnings = holds
     if sharing := describe_shared_folder(store, find_slot_duplicates(backups)):
         warnings += (sharing,)
     else:
         warnings += _describe_unmanaged(receipt, store, backups, context, trusted, target_name)
     has_stopped_encrypting = first_plain_after_encryption(backups) is not None
-    if has_stopped_encrypting:
-        warnings += (ENCRYPTION_STOPPED,)
+    encryption = (ENCRYPTION_STOPPED,) if has_stopped_encrypting else ()
+    warnings += encryption
     last_verified, last_drill = _find_last_checks(receipt, store, backups, trusted, context.clock.now())
     shrunk_key = next((backup.key for backup in backups if backup.shrunk), "")
     return TargetDiagnosis(
         backups=backups,
         fault=watch.failure or fault,
         warnings=warnings,
+        repetitions=(*holds, *encryption),
         holdings=_summarize_target(settings, completed, store, backups) if backups else None,
         damaged=None if fault else count_damaged(backups),
         shrunk=shrunk_key.rpartition("/")[2],

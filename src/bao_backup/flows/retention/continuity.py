@@ -44,7 +44,6 @@ from bao_backup.core.retention.continuity import (
     is_certainly_earlier,
     is_explained,
 )
-from bao_backup.core.run.outcome import SHRUNK_PREFIX
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.inventory_diff import (
     AreaChange,
@@ -314,7 +313,7 @@ class InventoryWatch:
             lines = (f"{describe_restore_cause(self.restore)}; {hold}", *losses)
         else:
             lines = (*losses, f"to list the paths of these mounts, run: {command}", hold)
-        return tuple(SHRUNK_PREFIX + line for line in lines)
+        return tuple(f"backup has shrunk: {line}" for line in lines)
 
     def compare(self, receipt: Receipt) -> Receipt:
         """Mark the backup if it has shrunk or forked. Returns the receipt with `compared` and `peaks` set.
