@@ -110,6 +110,16 @@ def test_the_same_scrub_warning_for_two_targets_is_reported_for_each(world, comm
     assert (result["exitCode"], answer.err.count(warning)) == (6, 2)
 
 
+def test_verifying_a_backup_that_is_known_to_be_damaged_sends_only_the_failure(world, command):
+    key = world.add(0)
+    flip(world.target / key, -20)
+    assert command("verify", key).code == 6
+    with Hook() as hook:
+        answer = command("verify", key, "--notify", hook.address)
+    assert (answer.code, "warning: " in answer.err) == (6, True)
+    assert [code for _, code, _ in hook.notifications()] == ["VerifyFailed"]
+
+
 def test_a_repeated_warning_is_notified_once_even_if_its_count_changes(world, command):
     """The second run's ping still carries the warning."""
     words, _ = behind(world, command)

@@ -102,6 +102,8 @@ def parse_class(text: str) -> str:
 
 #: How far the clock of a run may be ahead of the watchdog's.
 CLOCK_TOLERANCE = timedelta(minutes=2)
+#: The fault of a backup that is marked as damaged.
+DAMAGED = "damaged"
 
 
 class Selection(Value, frozen=True, kw_only=True):
@@ -182,13 +184,20 @@ def describe_skipped_newer(
         is_newer = backup.taken > chosen.taken and (before is None or backup.taken <= before)
         if is_newer and not backup.good and backup.kind not in EXPLICIT_ONLY_KINDS:
             skipped.setdefault(describe_fault(backup), []).append(backup)
-    warnings = []
-    for fault, faulty in skipped.items():
-        warning = f"{faulty[0].key} is newer, but was skipped: {fault}"
-        if more := len(faulty) - 1:
-            warning += f"; so {'was' if more == 1 else 'were'} {more} more"
-        warnings.append(warning)
-    return tuple(warnings)
+    return tuple(describe_newer(faulty[0].key, len(faulty) - 1, fault) for fault, faulty in skipped.items())
+
+
+def describe_newer(key: str, more: int, fault: str) -> str:
+    """Return the warning that "latest" has skipped this backup, and `more` others with the same fault."""
+    warning = f"{key} is newer, but was skipped: {fault}"
+    if more:
+        warning += f"; so {'was' if more == 1 else 'were'} {more} more"
+    return warning
+
+
+def describe_recorded_damage(key: str) -> str:
+    """Return the warning for a backup that a user names, although it is marked as damaged."""
+    return f"{key} is recorded as damaged"
 
 
 def describe_fault(backup: StoredBackup) -> str:
@@ -196,7 +205,7 @@ def describe_fault(backup: StoredBackup) -> str:
     if backup.lost:
         return "the backup is missing, and only its receipt is left"
     if backup.damaged:
-        return "damaged"
+        return DAMAGED
     if backup.misdated:
         return "its date is in the future"
     return "it has no receipt (bao-backup verify writes one)"

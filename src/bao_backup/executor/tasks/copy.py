@@ -246,7 +246,7 @@ def build_result(outcome: CopyOutcome, started: datetime, finished: datetime) ->
     return msgspec.structs.replace(
         result,
         **outcome.holds._asdict(),
-        repetitions=outcome.repetitions,
+        repetitions=result.repetitions + outcome.repetitions,
         damaged=outcome.damaged,
         left_out=sum(route.broken for route in outcome.routes),
         holdings=outcome.holdings,

@@ -6,6 +6,7 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.listing import build_catalog, count_damaged
+from bao_backup.core.catalog.selection import describe_recorded_damage
 from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.drill import DAMAGE_REASONS
@@ -79,4 +80,5 @@ def result_from_verdicts(
         message=f"{first.key}: {first.message}{more_failures}",
         exit_code=first.exit_code,
         key=first.key,
+        repetitions=(describe_recorded_damage(first.key),),
     )

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.selection import DAMAGED, describe_newer
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.formatting import format_count
 from bao_backup.core.run.outcome import Result
@@ -103,7 +104,13 @@ def build_result(outcome: VerifyOutcome, started: datetime, finished: datetime) 
         return build_failure_result(
             outcome.error, started=started, finished=finished, warnings=result.warnings
         )
-    return replace(result, stored=outcome.stored, damaged=outcome.recorded_damage)
+    # "latest" has warned of the first few of the skipped backups, which the failure reports anyway.
+    skipped = outcome.skipped_damaged
+    repetitions = (
+        *result.repetitions,
+        *(describe_newer(skipped[0], more, DAMAGED) for more in range(len(skipped))),
+    )
+    return replace(result, stored=outcome.stored, damaged=outcome.recorded_damage, repetitions=repetitions)
 
 
 class VerifyFileRequest(NamedTuple):

@@ -24,6 +24,7 @@ from bao_backup.core.catalog.name_matching import (
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES, plain_key, twin_key
 from bao_backup.core.catalog.selection import (
     Selection,
+    describe_recorded_damage,
     good_backups,
     parse_instant,
 )
@@ -95,7 +96,7 @@ def find_backup(
         raise _not_found_error(store, prefix, backups, key, doing)
     backup = require_single_match(matches, doing)
     if backup.damaged:
-        reporter.report(f"warning: {backup.key} is recorded as damaged")
+        reporter.report(f"warning: {describe_recorded_damage(backup.key)}")
     return backup
 
 

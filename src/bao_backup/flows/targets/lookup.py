@@ -21,6 +21,7 @@ from bao_backup.core.catalog.receipt import Fingerprint, Receipt
 from bao_backup.core.catalog.selection import (
     Selection,
     describe_fault,
+    describe_recorded_damage,
     describe_skipped_newer,
     latest_candidates,
 )
@@ -172,7 +173,7 @@ class Lookup:
                     original = BackupCopy(target, require_single_match(matches, doing))
                     copies = self._with_failover(original) if failover else FailoverCopies(original)
                     if copies.current.backup.damaged:
-                        targets.warn(f"{original.backup.key} is recorded as damaged")
+                        targets.warn(describe_recorded_damage(original.backup.key))
                     return copies
                 if target.name == targets.names[0] and find_foreign_object(
                     target.store, targets.prefix, text
