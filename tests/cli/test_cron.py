@@ -85,14 +85,15 @@ def test_a_good_secondary_target_does_not_resolve_the_primarys_verify_alert(comm
 
 @pytest.mark.usefixtures("server")
 def test_a_verify_alert_resolves_only_after_the_primarys_damaged_backup_is_discarded(command, world, hook):
-    """The fallback has a good copy all along, but `verify latest` fails until the discard."""
+    """The second run verifies the good copy in the fallback, which says nothing about the damaged one."""
     (second := world.folder / "second").mkdir()
     target = {"name": "second", "target": {"provider": "file", "path": str(second)}, "fallback": True}
     world.configure(world.document(secondaryTargets=[target]))
     key = command("backup", "-o", "json").json["key"]
     flip(world.target / key, -20)
     line = ("verify", "latest", "--notify", hook.address)
-    assert [command(*line).code, command(*line).code] == [6, 5]
+    assert [command(*line).code, command(*line).code] == [6, 0]
+    assert "resolved" not in [state for state, _, _ in hook.notifications()]
     assert command("discard", key, "--yes").code == 0
     assert command(*line).code == 0
     assert [state for state, _, _ in hook.notifications()] == ["firing", "firing", "resolved"]
