@@ -745,6 +745,14 @@ def test_each_placeholder_without_underscores_in_the_example_scripts_has_an_expl
         assert found - {"<ID>"} <= PLACEHOLDERS.keys()  # <ID> is an XML element
 
 
+@pytest.mark.parametrize("name", ["minio-keys", "aws-keys", "gcs-prune", "azure-prune"])
+def test_each_purpose_asks_for_a_user_of_its_own(name):
+    """Grants add up, so the backups' user could delete if it were filled in for prune."""
+    bundles = [SUBJECTS["store"](replace(CASES[name], purpose=purpose)) for purpose in Purpose]
+    (user,) = bundles[0].placeholders.keys() & {"<USER>", "<SERVICE-ACCOUNT>", "<PRINCIPAL>"}
+    assert len({bundle.placeholders[user] for bundle in bundles}) == len(Purpose)
+
+
 @pytest.mark.parametrize("method", AuthMethod)
 def test_the_placeholders_in_policy_scripts_are_explained_for_every_auth_method(method):
     """This includes the auth methods that no example case uses."""

@@ -167,7 +167,7 @@ def _assignment_step(request: PolicyRequest) -> PolicyStep:
         "the role is already assigned with another condition. Delete that assignment, and run this again"
     )
     command = subshell(warn_if_differs(assign, expected_condition, differs))
-    why = "Assign the role to the runs' identity, scoped to this container."
+    why = "Assign the role to the identity, scoped to this container."
     return PolicyStep(why=why, files=files, commands=(command,))
 
 

@@ -76,6 +76,8 @@ class PolicyBundle(Value, frozen=True, kw_only=True):
     steps: tuple[PolicyStep, ...] = ()
     #: Notes for the reader.
     notes: tuple[str, ...] = ()
+    #: The meanings of placeholders, where they differ from `PLACEHOLDERS`.
+    meanings: dict[str, str] = msgspec.field(default_factory=dict)
 
     @property
     def placeholders(self) -> dict[str, str]:
@@ -85,9 +87,8 @@ class PolicyBundle(Value, frozen=True, kw_only=True):
             texts += [file.text for file in step.files]
             texts += step.commands
         script = "\n".join(texts)
-        return {
-            placeholder: meaning for placeholder, meaning in PLACEHOLDERS.items() if placeholder in script
-        }
+        meanings = PLACEHOLDERS | self.meanings
+        return {placeholder: meaning for placeholder, meaning in meanings.items() if placeholder in script}
 
 
 def shell_command(*arguments: str) -> str:

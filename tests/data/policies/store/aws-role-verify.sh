@@ -4,7 +4,7 @@
 # - If the bucket's default encryption uses a customer managed KMS key, every user or role needs
 #   kms:Decrypt on that key. Those that write, including the prune user, also need
 #   kms:GenerateDataKey. Set s3.sse and s3.kmsKeyId to include them in this policy.
-# fill in <USER>: the user whose access keys the runs use
+# fill in <USER>: the user that only verifies, never the one that takes backups
 
 # 1. Attach the policy to the user who owns the access keys.
 cat > store-policy.json <<'END'

@@ -10,7 +10,8 @@
 #   small object that is used to read the store's clock.
 # fill in <SUBSCRIPTION>: the Azure subscription ID
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
-# fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
+# fill in <PRINCIPAL>: the object ID of the identity that only prunes, never the one that takes
+#         backups: az identity show --query principalId
 
 # 1. Create or update a role with only the required permissions.
 cat > store-role.json <<'END'
@@ -44,7 +45,7 @@ END
   fi
 )
 
-# 2. Assign the role to the runs' identity, scoped to this container.
+# 2. Assign the role to the identity, scoped to this container.
 cat > store-condition.txt <<'END'
 ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write'}) AND !(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/add/action'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.age.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/.bao-backup-check-*'))
 END

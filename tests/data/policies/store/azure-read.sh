@@ -1,5 +1,4 @@
 # store: the container backups of openbao/prod, for read
-# - Fill in a new user or identity, not that of the runs, which keeps its permission to write.
 # - New roles and grants can take several minutes to apply. If this script does not find a new role,
 #   or the first run is denied, wait and repeat it.
 # - A container is the smallest scope for a role. If clusters must not see one another's backups,
@@ -9,7 +8,8 @@
 #   may delete backups. See "Access on each store" in the manual.
 # fill in <SUBSCRIPTION>: the Azure subscription ID
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
-# fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
+# fill in <PRINCIPAL>: the object ID of the identity that only reads, never the one that takes
+#         backups: az identity show --query principalId
 
 # 1. Create or update a role with only the required permissions.
 cat > store-role.json <<'END'
@@ -41,7 +41,7 @@ END
   fi
 )
 
-# 2. Assign the role to the runs' identity, scoped to this container.
+# 2. Assign the role to the identity, scoped to this container.
 (
   set -e
   found=$(az role assignment create --role bao-read-prod-acme-3aa03cf776 --scope \

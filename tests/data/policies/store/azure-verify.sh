@@ -12,7 +12,8 @@
 #         /.well-known/openid-configuration | jq -r .issuer (or pass --issuer)
 # fill in <SUBSCRIPTION>: the Azure subscription ID
 # fill in <RESOURCE-GROUP>: the resource group of the storage account
-# fill in <PRINCIPAL>: the object ID of the runs' identity: az identity show --query principalId
+# fill in <PRINCIPAL>: the object ID of the identity that only verifies, never the one that takes
+#         backups: az identity show --query principalId
 # fill in <IDENTITY>: the name of the runs' managed identity
 
 # 1. Create or update a role with only the required permissions.
@@ -47,7 +48,7 @@ END
   fi
 )
 
-# 2. Assign the role to the runs' identity, scoped to this container.
+# 2. Assign the role to the identity, scoped to this container.
 cat > store-condition.txt <<'END'
 ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/write'}) AND !(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/add/action'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.snap.age.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.verified-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.damaged-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.opened-*.json' OR @Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.drilled-*.json')) AND ((!(ActionMatches{'Microsoft.Storage/storageAccounts/blobServices/containers/blobs/delete'})) OR (@Resource[Microsoft.Storage/storageAccounts/blobServices/containers/blobs:path] StringLike 'openbao/prod/*.damaged-*.json'))
 END

@@ -45,7 +45,7 @@ END
   fi
 )
 
-# 2. Assign the role to the runs' identity, scoped to this container.
+# 2. Assign the role to the identity, scoped to this container.
 (
   set -e
   found=$(az role assignment create --role bao-backup-prod-acme-3aa03cf776 --scope \

@@ -8,7 +8,8 @@
 #   an earlier attempt of the same run. With a prune Secret, it is left out.
 # - Copies delete pins and marks, to replicate unpin and accept.
 # fill in <PROJECT>: the Google Cloud project ID
-# fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
+# fill in <SERVICE-ACCOUNT>: the email address of the Google service account that copies backups
+#         into this target
 
 # 1. Create or update roles with only the required permissions.
 (

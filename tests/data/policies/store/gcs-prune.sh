@@ -7,7 +7,8 @@
 # - storage.objects.create is for the receipts of backups that the store did not delete, and to
 #   compare the clocks.
 # fill in <PROJECT>: the Google Cloud project ID
-# fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
+# fill in <SERVICE-ACCOUNT>: the email address of the Google service account that only prunes, never
+#         the one that takes backups
 
 # 1. Create or update roles with only the required permissions.
 (

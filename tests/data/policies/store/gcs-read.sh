@@ -1,12 +1,12 @@
 # store: gs://backups/openbao/prod/ of openbao/prod, for read
-# - Fill in a new user or identity, not that of the runs, which keeps its permission to write.
 # - New roles and grants can take several minutes to apply. If this script does not find a new role,
 #   or the first run is denied, wait and repeat it.
 # - Conditions require uniform bucket-level access. The list permission exposes all object names in
 #   the bucket, because Google checks it at the bucket level. To prevent that, give each cluster its
 #   own bucket.
 # fill in <PROJECT>: the Google Cloud project ID
-# fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
+# fill in <SERVICE-ACCOUNT>: the email address of the Google service account that only reads, never
+#         the one that takes backups
 
 # 1. Create or update roles with only the required permissions.
 (

@@ -7,7 +7,8 @@
 # - The create permission is for receipts and check results, and delete is for damage records. --for
 #   read leaves out both.
 # fill in <PROJECT>: the Google Cloud project ID
-# fill in <SERVICE-ACCOUNT>: the email address of the runs' Google service account
+# fill in <SERVICE-ACCOUNT>: the email address of the Google service account that only verifies,
+#         never the one that takes backups
 
 # 1. Create or update roles with only the required permissions.
 (

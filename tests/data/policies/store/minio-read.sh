@@ -1,8 +1,7 @@
 # store: s3://backups/bao/openbao/prod/ of openbao/prod, for read
-# - Fill in a new user or identity, not that of the runs, which keeps its permission to write.
 # - The commands work only on MinIO. Other stores need this policy applied by hand, or have no
 #   policies, and may let the backups' keys delete: see "Access on each store" in the manual.
-# fill in <USER>: the user whose access keys the runs use
+# fill in <USER>: the user that only reads, never the one that takes backups
 # fill in <ALIAS>: the alias of the server in mc (mc alias list)
 
 # 1. Attach the policy to the user who owns the access keys.
