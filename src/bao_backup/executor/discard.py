@@ -215,15 +215,16 @@ def _select_by_filter(
 ) -> list[StoredBackup]:
     """Return the backups that the filter means in one target.
 
-    It means safety backups and break-glass copies only if it names their class. Otherwise, they are added to
-    `skipped`. A clean-up does not mean backups that are pinned in the first target. A period does, since it
-    may cover a leaked secret, so a pin then fails the command.
+    It means safety backups and break-glass copies only if it names their class, or all classes. Otherwise,
+    they are added to `skipped`. A clean-up does not mean backups that are pinned in the first target. A
+    period does, since it may cover a leaked secret, so a pin then fails the command.
     """
     wanted, store = request.filter, target.store
     skips_pinned = not wanted.has_period and target is request.targets[0]
+    unnamed_classes = () if wanted.selection.all_classes else EXPLICIT_ONLY_KINDS - {wanted.selection.kind}
     selected, left_out, pinned = [], [], []
     for backup in select_by_filter(store, target.backups(), wanted, target.trusted, context, own_id):
-        if backup.kind in EXPLICIT_ONLY_KINDS - {wanted.selection.kind}:
+        if backup.kind in unnamed_classes:
             left_out.append(backup.id)
             skipped.append((target.target_name, backup.key))
         elif skips_pinned and backup.is_pinned(context.clock.now()):
@@ -233,7 +234,7 @@ def _select_by_filter(
     if left_out and wanted.has_period:
         context.reporter.report(
             f"warning: keeping the period's safety backups and break-glass copies in {store.location}: "
-            f"{' '.join(left_out)}; to delete them, too, discard them by their IDs"
+            f"{' '.join(left_out)}; to delete them, too, add --class all, or discard them by their IDs"
         )
     if pinned:
         count = format_count(len(pinned), "pinned backup")
@@ -315,7 +316,7 @@ def _check_backup(
     now = context.clock.now()
     may_be_good = request.allow_good or backup.kind in _NEVER_PRUNED_CLASSES
     hint_if_pinned = partial(_hint_for_pinned, target, now, may_be_good=may_be_good)
-    check_not_held(backup, marked, receipt, now, hint_if_pinned)
+    check_not_held(target.store, backup, marked, receipt, now, hint_if_pinned)
     snapshot = head_if_exists(target.store, backup.key)
     if snapshot is None:
         cause = DiscardCause(ObjectNotFoundError.reason, "the snapshot is missing")

@@ -253,6 +253,27 @@ def test_two_concurrent_discards_cannot_delete_the_last_good_backup(world):
     assert world.files() == both(first)
 
 
+def test_a_refusal_shows_the_author_and_reason_of_each_pin_in_force(command, world):
+    key, _ = world.add(0), world.add(1)
+    pins = {LATER: ("anna", "case 7"), LATER + DAY: ("ben", "audit"), FIRST: ("carl", "expired")}
+    for until, (by, reason) in pins.items():
+        (world.target / pin_key(key, until)).write_text(json.dumps({"by": by, "reason": reason}))
+    answer = command("discard", key, "--good", "--yes")
+    shown = [by in answer.error_line and reason in answer.error_line for by, reason in pins.values()]
+    assert (answer.code, shown) == (1, [True, True, False])
+
+
+def test_class_all_discards_every_class_of_a_period(command, world):
+    outside = world.add(0), world.add(0, kind="pre-restore"), world.add(2)
+    for kind in ("", "pre-upgrade", "pre-restore", "break-glass"):
+        world.add(1, kind=kind)
+    day = f"{FIRST + DAY:%Y-%m-%d}"
+    period = ("--since", day, "--until", day, "--class", "all")
+    assert len(command("list", *period, "--output", "json").json["backups"]) == 4
+    assert command("discard", "--good", *period, "--yes").code == 0
+    assert world.files() == both(*outside)
+
+
 def test_discard_by_filter_deletes_more_than_one_batch_and_fails_for_a_pinned_backup(command, world):
     pinned, *_, newest = (world.add(day - 100) for day in range(BATCH_SIZE + 3))
     (world.target / pin_key(pinned, LATER)).write_text("{}")

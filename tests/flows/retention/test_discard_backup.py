@@ -77,7 +77,7 @@ def test_discard_checks_the_holds_again_and_names_the_remedy(site, hold, remedy)
 def test_a_shrunk_mark_does_not_protect_a_later_backup_from_discard(site):
     site.store.create(attestation_key(EARLIER, "shrunk", SLOT - timedelta(hours=1)), b"{}")
     later, _ = backups = site.catalogue()
-    check_not_held(later, backups, None, site.clock.now())
+    check_not_held(site.store, later, backups, None, site.clock.now())
 
 
 def test_a_lock_in_the_receipt_stops_discard_until_the_second_at_which_it_expires(site):
@@ -85,8 +85,8 @@ def test_a_lock_in_the_receipt_stops_discard_until_the_second_at_which_it_expire
     receipt = replace(find_receipt(site.store, KEY), locked_until=now)
     backup = site.catalogue()[0]
     with pytest.raises(ObjectLockedError):
-        check_not_held(backup, (), receipt, now - timedelta(seconds=1))
-    check_not_held(backup, (), receipt, now)
+        check_not_held(site.store, backup, (), receipt, now - timedelta(seconds=1))
+    check_not_held(site.store, backup, (), receipt, now)
 
 
 def test_a_backup_pinned_after_the_last_listing_is_not_discarded(site):

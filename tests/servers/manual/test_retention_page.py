@@ -97,7 +97,7 @@ def test_no_version_of_a_backup_with_a_leaked_secret_stays_in_any_target(reader,
     *commands, erase = commands_under("Remove a leaked secret", site)
 
     follow(reader, "".join(map(reader.run, commands)))
-    reader.faults.clear()  # the first `discard` refuses the pinned backup
+    reader.faults.clear()  # `discard` refuses the pinned backup
     for command in (*commands[3:], erase, erase.replace(BUCKET, SECOND_BUCKET)):
         reader.run(command)
 

@@ -8,7 +8,13 @@ from typing import Any
 import click
 
 from bao_backup.core.catalog.names import BREAK_GLASS_KIND, PRE_RESTORE_KIND, PRE_UPGRADE_KIND
-from bao_backup.core.catalog.selection import ORDINARY_CLASS, Selection, parse_class, parse_moment
+from bao_backup.core.catalog.selection import (
+    ALL_CLASSES,
+    ORDINARY_CLASS,
+    Selection,
+    parse_class,
+    parse_moment,
+)
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.request import REQUESTABLE_CLASSES, trigger_for_class
 
@@ -29,7 +35,7 @@ class_option = click.option(
 
 def _complete_class(_context: click.Context, _parameter: click.Parameter, incomplete: str) -> list[str]:
     """Return shell completions for the known classes. The option accepts other classes, too."""
-    return [name for name in BACKUP_CLASSES if name.startswith(incomplete)]
+    return [name for name in (*BACKUP_CLASSES, ALL_CLASSES) if name.startswith(incomplete)]
 
 
 def time_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -41,7 +47,8 @@ def time_options(command: Callable[..., Any]) -> Callable[..., Any]:
         selection = Selection(
             since=None if since is None else parse_moment(since, now),
             until=None if until is None else parse_moment(until, now, end_of_day=True),
-            kind=None if kind is None else parse_class(kind),
+            kind=None if kind is None or kind == ALL_CLASSES else parse_class(kind),
+            all_classes=kind == ALL_CLASSES,
         )
         if selection.since and selection.until and selection.since > selection.until:
             hint = "swap them"
@@ -54,7 +61,8 @@ def time_options(command: Callable[..., Any]) -> Callable[..., Any]:
             "kind",
             metavar="NAME",
             shell_complete=_complete_class,
-            help=f"Only this class: {', '.join(BACKUP_CLASSES)}, or a custom one.",
+            help=f"Only this class: {', '.join(BACKUP_CLASSES)}, or a custom one."
+            f" Use {ALL_CLASSES} for every class.",
         ),
         click.option(
             "--until",

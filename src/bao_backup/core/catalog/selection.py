@@ -13,6 +13,8 @@ from bao_backup.core.values import Value
 
 #: The name of the class that has no prefix in keys.
 ORDINARY_CLASS = "ordinary"
+#: Stands for every class in a filter.
+ALL_CLASSES = "all"
 EXPECTED_TIME = (
     'expected a time as "2026-11-22T02:00:00Z", a date as "2026-11-22" (in UTC), '
     'or how long ago as "36h" or "3d"'
@@ -114,6 +116,8 @@ class Selection(Value, frozen=True, kw_only=True):
     until: datetime | None = None
     #: Only this class. "" means ordinary backups.
     kind: str | None = None
+    #: Whether the user asked for every class, which `discard` does not assume.
+    all_classes: bool = False
     #: Only backups with a receipt, or only those without one.
     proven: bool | None = None
     #: The maximum number for each cluster, the newest ones.

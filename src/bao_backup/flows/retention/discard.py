@@ -28,10 +28,11 @@ from bao_backup.core.formatting import format_time
 from bao_backup.core.retention.holds import MARKS_BY_RELEASE, describe_mark, is_held_by, marked_backups
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.attestations.history import collect_history_entry, write_history_entries
+from bao_backup.flows.retention.holds import describe_pins
 from bao_backup.flows.retention.pins import delete_mark
 from bao_backup.flows.retention.plan import check_deleted
 from bao_backup.flows.retention.prune import find_pinned
-from bao_backup.flows.storage.read import head_if_exists
+from bao_backup.flows.storage.read import Readable, head_if_exists
 from bao_backup.ports import Store
 
 
@@ -42,6 +43,7 @@ def suggest_unpin(backup: StoredBackup, target_name: str = PRIMARY) -> str:
 
 
 def check_not_held(
+    store: Readable,
     backup: StoredBackup,
     backups: Sequence[StoredBackup],
     receipt: Receipt | None,
@@ -54,7 +56,8 @@ def check_not_held(
     """
     doing = f"discard {backup.key}"
     if backup.is_pinned(now):
-        raise ConfigurationError(doing, "the backup is pinned", hint=hint_if_pinned(backup))
+        why = f"the backup is pinned ({describe_pins(store, backup, now)})"
+        raise ConfigurationError(doing, why, hint=hint_if_pinned(backup))
     for marked in marked_backups(backups, now):
         if is_held_by(marked, backup):
             name = shell.operands(display_id(marked.key))
@@ -99,7 +102,7 @@ def discard(  # noqa: PLR0913 - what the caller has read already
     backup = next((candidate for candidate in backups if candidate.key == key), None)
     if backup is None or head_if_exists(store, key) != checked:
         raise ObjectChangedError(doing, "the backup was replaced or deleted after it was checked")
-    check_not_held(backup, backups, receipt, predicate.time)
+    check_not_held(store, backup, backups, receipt, predicate.time)
     if find_pinned(store, [key], predicate.time):
         raise ObjectChangedError(doing, "the backup was just pinned")
     entry, errors = collect_history_entry(store, backup)

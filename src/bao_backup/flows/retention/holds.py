@@ -24,6 +24,7 @@ from bao_backup.core.catalog.names import (
     relocate_key,
 )
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.core.retention.continuity import (
@@ -68,6 +69,15 @@ def read_holds(store: Readable, backup: StoredBackup, now: datetime) -> Iterator
         yield Hold(
             kind=HoldKind.CLASS, backup=backup.key, reason=f"retention never deletes {backup.kind} backups"
         )
+
+
+def describe_pins(store: Readable, backup: StoredBackup, now: datetime) -> str:
+    """Describe the expiry, author and reason of each pin in force, since `unpin` removes them all."""
+    try:
+        pins = [hold for hold in read_holds(store, backup, now) if hold.kind is HoldKind.PINNED]
+    except StorageError:
+        return _UNREADABLE_REASON
+    return one_line("; ".join(pin.description for pin in pins))
 
 
 def read_pin(store: Readable, key: str) -> Pin:

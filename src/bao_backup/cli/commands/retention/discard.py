@@ -58,9 +58,9 @@ Examples:
     5c7ad90e --unseal-keys keys.txt --yes
 If a secondary target has a good copy, repair it with bao-backup copy instead.
 In place of BACKUP, --good takes filters, and a backup must match them all.
-They skip safety backups and break-glass copies unless --class names them, and
-pinned backups unless you give --since or --until. A refused backup or copy
-makes the command fail, after it has deleted the others.
+They skip safety backups and break-glass copies unless --class names them or is
+"all", and pinned backups unless you give --since or --until. A refused backup
+or copy makes the command fail, after it has deleted the others.
 """
 
 
