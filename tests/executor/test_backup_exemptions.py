@@ -28,6 +28,7 @@ from bao_backup.flows.retention.automatic_pins import (
 )
 
 TAGS = {"bao-backup-expires": "true"}
+BY_TAG = ExpiryRule(days=30, tags=frozenset(TAGS.items()), spares=SparedPins.ALL)
 DENIED = StorageDeniedError("tag", "403")
 
 
@@ -64,7 +65,7 @@ def run(tmp_path):
 
 
 @pytest.mark.parametrize("retention", [None, RetentionPolicy(max_count=9)])
-def test_a_backup_exempts_those_whose_pin_is_in_force_and_then_spends_one_request_on_each(run, retention):
+def test_a_backup_exempts_those_whose_pin_is_in_force_and_then_spends_two_requests_on_each(run, retention):
     run.settings = replace(run.settings, retention=retention)
     endless, expiring, expired, lost, _ = (run.back_up().key for _ in range(5))
     now = datetime.now(UTC)
@@ -74,7 +75,30 @@ def test_a_backup_exempts_those_whose_pin_is_in_force_and_then_spends_one_reques
     run.bucket.delete(lost)
     assert (run.back_up().warnings, run.bucket.exempted) == ((), expected)
     run.back_up()
-    assert sorted(run.tag_requests) == [("read_tags", endless), ("read_tags", expiring)]
+    assert sorted(run.tag_requests) == [
+        ("read_tags", name) for key in (endless, expiring) for name in (key, receipt_key(key))
+    ]
+
+
+@pytest.mark.parametrize("is_denied", [False, True])
+def test_a_backup_exempts_a_rewritten_receipt_again_or_reports_the_danger(run, is_denied):
+    run.bucket.facts = StoreFacts(lifecycle=(BY_TAG,))
+    key = run.back_up().key
+    expected = run.pin(key)
+    run.back_up()
+    run.bucket.exempted.remove(receipt_key(key))
+    result = run.back_up(*[Fault("exempt", DENIED)] * is_denied)
+    assert (run.bucket.exempted == expected, result.pin_not_exempt) == (not is_denied, is_denied)
+
+
+@pytest.mark.parametrize("target_tags", [{"tier": "short"}, {"tier": "long"}, {"tier": "short", **TAGS}])
+@pytest.mark.parametrize("tier", ["short", "long"])
+def test_a_backup_judges_a_pin_by_the_pinned_backups_own_tags(run, target_tags, tier):
+    run.settings = replace(run.settings, target=Target(tags=target_tags))
+    run.bucket.tags = {"tier": tier}
+    run.bucket.facts = StoreFacts(lifecycle=(ExpiryRule(days=30, tags=frozenset({("tier", "short")})),))
+    run.pin(run.back_up().key)
+    assert (run.back_up().pin_not_exempt, len(run.tag_requests)) == (tier == "short", 2)
 
 
 def test_a_target_without_the_tag_gets_no_request_for_tags(run):
@@ -84,12 +108,12 @@ def test_a_target_without_the_tag_gets_no_request_for_tags(run):
     assert run.tag_requests == []
 
 
-def test_a_pinned_backup_from_before_the_target_had_the_tag_costs_one_request(run):
+def test_a_pinned_backup_from_before_the_target_had_the_tag_costs_two_requests(run):
     run.bucket.tags = {}
     key = run.back_up().key
     run.pin(key)
     run.back_up()
-    assert run.tag_requests == [("read_tags", key)]
+    assert run.tag_requests == [("read_tags", key), ("read_tags", receipt_key(key))]
 
 
 @pytest.mark.parametrize(

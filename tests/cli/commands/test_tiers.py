@@ -283,7 +283,7 @@ def test_a_pin_that_a_rule_ignores_is_kept_and_its_json_and_audit_record_say_wha
         ("<And><Prefix/><ObjectSizeLessThan>10</ObjectSizeLessThan></And>", 0),
     ],
 )
-def test_pin_fails_only_for_a_rule_whose_condition_the_stored_backup_meets(
+def test_pin_and_check_mind_only_a_rule_whose_condition_the_stored_backup_meets(
     world, bucket, command, condition, code
 ):
     """The document does not name the backup's tag."""
@@ -292,6 +292,7 @@ def test_pin_fails_only_for_a_rule_whose_condition_the_stored_backup_meets(
     bucket.rules = rule_with(condition)
     pinned = command("pin", key)
     assert (pinned.code, bool(pinned.err)) == (code, bool(code))
+    assert (key in lifecycle_line(bucket, command)["words"]) is bool(code)
 
 
 def test_pin_does_not_warn_if_the_lifecycle_rules_are_absent_or_unreadable(world, bucket, command):

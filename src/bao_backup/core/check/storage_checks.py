@@ -4,6 +4,8 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 
+from msgspec import field
+
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
 from bao_backup.core.check.report import (
@@ -17,9 +19,10 @@ from bao_backup.core.check.report import (
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.formatting import format_count, format_size
 from bao_backup.core.policies.lifecycle import CENTURY_PREFIX
-from bao_backup.core.retention.holds import can_exempt_pin, pin_exemption_hint, rule_deletes_before
+from bao_backup.core.retention.holds import can_exempt_pin, pin_exemption_hint
 from bao_backup.core.retention.policy import KEEP_PERIODS, ClassPolicy, RetentionPolicy, deletes_backups
 from bao_backup.core.storage.facts import (
+    EXPIRY_TAG,
     NO_DEFAULT_LOCK,
     NO_DEFAULT_LOCK_HINT,
     ExpiryRule,
@@ -54,8 +57,9 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     locked_by_default: bool = False
     #: The requested encryption of uploads. Empty: the store's default.
     encryption: str = ""
-    #: Whether the target's objects get `EXPIRY_TAG`, and whether its store exempts them by a hold instead.
-    has_expiry_tag: bool = False
+    #: The tags that the target gives its objects.
+    tags: dict[str, str] = field(default_factory=dict)
+    #: Whether the store exempts objects by a hold, instead of `EXPIRY_TAG`.
     exempts_by_hold: bool = False
     #: A backup that was stored in the folder. Empty: none is known.
     known_backup: str = ""
@@ -65,12 +69,19 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     largest_size: int = 0
     #: The backups that are pinned now.
     pinned: tuple[StoredBackup, ...] = ()
+    #: The key of one of them that a lifecycle rule may delete.
+    threatened_pin: str | None = None
     #: The folder's backups, for comparing lifecycle rules with `keepBefore`.
     backups: tuple[StoredBackup, ...] = ()
     #: Whether the store reported a lock on a new object. None: no object was written.
     lock_seen: bool | None = None
     #: Whether the identity deleted the probes, and so could prune.
     may_delete: bool = False
+
+    @property
+    def has_expiry_tag(self) -> bool:
+        """Whether the target's objects get `EXPIRY_TAG`."""
+        return EXPIRY_TAG in self.tags
 
     @property
     def must_delete(self) -> bool:
@@ -196,18 +207,11 @@ def _lifecycle_risks(rules: Sequence[ExpiryRule], expected: StoreExpectations) -
         elif rule.archive and rule.days < _RECENT_DAYS:
             problem = "restoring a recent backup would have to wait for hours"
             yield problem, f"set the rule to archive after {_RECENT_DAYS} days or more"
-        for backup in _unprotected_pins(rule, expected):
-            yield f"this also affects the pinned backup {backup.key}", pin_exemption_hint()
+    if expected.threatened_pin:
+        yield f"this also affects the pinned backup {expected.threatened_pin}", pin_exemption_hint()
+    for rule in rules:
         for conflict in _retention_conflicts(rule, expected):
             yield conflict, _CONFLICT_REMEDY
-
-
-def _unprotected_pins(rule: ExpiryRule, expected: StoreExpectations) -> Iterator[StoredBackup]:
-    """Yield the pinned backups that the rule deletes before their pin ends, and that cannot be exempted."""
-    for backup in expected.pinned:
-        until = backup.pinned_until
-        if until is not None and rule_deletes_before(rule, backup, until) and not can_exempt_pin(rule, until):
-            yield backup
 
 
 def may_need_exemptions(facts: StoreFacts, expected: StoreExpectations) -> bool:
@@ -223,7 +227,7 @@ def may_need_exemptions(facts: StoreFacts, expected: StoreExpectations) -> bool:
 def describe_lifecycle_conflicts(
     facts: StoreFacts, expected: StoreExpectations, tags: Mapping[str, str]
 ) -> Iterator[str]:
-    """Yield a warning wherever a lifecycle rule deletes what retention or a pin keeps, if it is known.
+    """Yield a warning wherever a lifecycle rule deletes what retention keeps, if it is known.
 
     `tags` are those of the backups. A rule for other tags is somebody else's.
     """
@@ -234,8 +238,6 @@ def describe_lifecycle_conflicts(
             continue
         for conflict in _retention_conflicts(rule, expected):
             yield f"in the store's lifecycle rules, {rule.description}, but {conflict}: {_CONFLICT_REMEDY}"
-        if backup := next(_unprotected_pins(rule, expected), None):
-            yield f"{rule.description}, despite the pin of {backup.key}: {pin_exemption_hint()}"
 
 
 def _retention_conflicts(rule: ExpiryRule, expected: StoreExpectations) -> Iterator[str]:

@@ -27,7 +27,6 @@ from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import build_failure_result
 from bao_backup.core.run.settings import DEFAULT_JWT_FILE, RunSettings
 from bao_backup.core.server.auth_methods import AuthMethod
-from bao_backup.core.storage.facts import EXPIRY_TAG
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.flows.check.recovery_checks import DRILL_KEYS, RESTORE_LOGIN
 from bao_backup.flows.check.run import CheckFlow, CheckRequest
@@ -144,7 +143,7 @@ def prepare_check(
             lock_days=target.lock_days,
             locked_by_default=target.relies_on_default_lock,
             encryption=" with the key ".join(part for part in (sse, target.kms_key) if part),
-            has_expiry_tag=EXPIRY_TAG in target.tags,
+            tags=target.tags,
             exempts_by_hold=target.provider.facts.traits.exempts_by_hold,
             deadline_seconds=run.deadline_seconds if run else 0,
             known_backup=run.earlier if run else "",

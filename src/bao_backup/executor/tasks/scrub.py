@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import islice
 
 from msgspec.structs import replace
 
@@ -15,6 +16,7 @@ from bao_backup.core.verify.scrub import NOTHING_READ, ScrubPlan, ScrubPolicy, V
 from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks.verdicts import count_recorded_damage, result_from_verdicts
 from bao_backup.flows.attestations.last_checks import find_last_verification
+from bao_backup.flows.retention.exemptions import find_threatened_pins
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.scrub import ScrubOutcome, scrub, trusted_verification_times
 from bao_backup.flows.verify.verdicts import VerifyVerdict
@@ -89,11 +91,13 @@ def _warn_of_lifecycle_conflicts(selected: SelectedBackups, context: RunContext)
     now = context.clock.now()
     backups = selected.backups()
     pinned = tuple(backup for backup in backups if backup.is_pinned(now))
-    expected = StoreExpectations(prefix=selected.prefix, pinned=pinned, backups=backups)
+    expected = StoreExpectations(prefix=selected.prefix, backups=backups)
     if retention := settings.expected_retention:
         interval = Schedule.parse(retention.schedule, retention.time_zone).average_interval(now)
         expected = replace(expected, retention=retention.policy, backup_interval=interval)
     for warning in describe_lifecycle_conflicts(facts, expected, settings.target.tags):
+        context.reporter.report(WARNING_PREFIX + warning)
+    for _, warning in islice(find_threatened_pins(selected.store, pinned, facts, settings.target.tags), 1):
         context.reporter.report(WARNING_PREFIX + warning)
 
 

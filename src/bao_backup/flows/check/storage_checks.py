@@ -42,6 +42,7 @@ from bao_backup.core.storage.objects import PROBE_CONTENT, Stored, probe_keys, s
 from bao_backup.flows.backup.write_probe import backups_missing_error, enforces_conditional_create
 from bao_backup.flows.catalog.unmanaged import describe_shared_folder
 from bao_backup.flows.check.lines import CheckLines
+from bao_backup.flows.retention.exemptions import find_threatened_pins
 from bao_backup.flows.retention.plan import check_deleted, measure_store_clock_offset
 from bao_backup.ports import Clock, Store
 
@@ -151,7 +152,10 @@ class StoreCheck:
         lines: list[CheckLine] = []
 
         def read_facts() -> CheckLine:
-            lines.extend(evaluate_store_facts(store.describe(), self._expected))
+            facts, expected = store.describe(), self._expected
+            threatened = find_threatened_pins(store, expected.pinned, facts, expected.tags)
+            key, _ = next(threatened, (None, None))
+            lines.extend(evaluate_store_facts(facts, replace(expected, threatened_pin=key)))
             return lines[0]
 
         if self._lines.attempt(FACT_LINE_NAMES[0], read_facts) is not None:

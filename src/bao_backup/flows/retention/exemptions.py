@@ -1,10 +1,11 @@
 """Exempts pinned backups from the store's lifecycle rules, and ends their exemptions.
 
 A snapshot is exempted after the objects that must stay with it, and loses its exemption before them. So its
-tag alone shows whether an exemption is complete.
+tag shows whether an exemption was completed. Only the receipt can lose its exemption later, by being
+rewritten.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 from functools import cache, partial
@@ -32,7 +33,7 @@ from bao_backup.core.retention.holds import (
     MARK_KINDS,
     PINNED,
 )
-from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, UnknownFact
+from bao_backup.core.storage.facts import EXPIRY_TAG, EXPIRY_TAG_EXPIRES, StoreFacts, UnknownFact
 from bao_backup.flows.retention.holds import read_pin
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
@@ -91,11 +92,48 @@ def exempt_pinned(
         is_exempt = _exempt(store, backup, until, pin_key(backup.key, until))
     except StorageError as error:
         failure = _describe_failure(error)
-    tags: Mapping[str, str] | None = target.tags if tags_are_known else None
-    with suppress(StorageError):  # the printed policies allow this only if the target has tags
-        tags = store.read_tags(backup.key)
+    tags = target.tags if tags_are_known else None
     attempt = ExemptionAttempt(f"{store.location}/{backup.key}", until, is_exempt, failure, tags)
+    return _judge_pin(attempt, lifecycle, partial(_read_tags, store, backup))
+
+
+def find_threatened_pins(
+    store: Store, backups: Sequence[StoredBackup], facts: StoreFacts, tags: Mapping[str, str]
+) -> Iterator[tuple[str, str]]:
+    """Yield the key and a warning for each pinned backup that a rule may delete even if it is exempted.
+
+    `backups` are pinned now, and `tags` are their target's. Changes nothing.
+    """
+    if isinstance(facts.lifecycle, UnknownFact):
+        return
+    for backup in backups:
+        until = backup.pinned_until or FOREVER
+        attempt = ExemptionAttempt(f"{store.location}/{backup.key}", until, True, None, tags)
+        lifecycle = Lifecycle(facts.lifecycle).before(backup, until)
+        if warning := _judge_pin(attempt, lifecycle, partial(_read_tags, store, backup)).warning:
+            yield backup.key, warning
+
+
+def _judge_pin(
+    attempt: ExemptionAttempt, lifecycle: Lifecycle, read_tags: Callable[[], Mapping[str, str]]
+) -> Exemption:
+    """Judge a pin by its backup's own tags, if they matter. If they cannot be read, the target's count."""
+    if attempt.failure or any(rule.tags for rule in lifecycle.rules):
+        with suppress(StorageError):  # the printed policies allow this only if the target has tags
+            attempt = attempt._replace(tags=read_tags())
     return judge_exemption(attempt, lifecycle)
+
+
+def _read_tags(store: Store, backup: StoredBackup) -> Mapping[str, str]:
+    """Return the snapshot's tags. The backup counts as expiring if its receipt does."""
+    tags = store.read_tags(backup.key)
+    if backup.proven and _is_expiring(store.read_tags(receipt_key(backup.key))):
+        return {**tags, EXPIRY_TAG: EXPIRY_TAG_EXPIRES}
+    return tags
+
+
+def _is_expiring(tags: Mapping[str, str]) -> bool:
+    return tags.get(EXPIRY_TAG) == EXPIRY_TAG_EXPIRES
 
 
 def exempt_all_pinned(
@@ -163,10 +201,13 @@ def _exempt_and_judge(
 ) -> tuple[Exemption, StorageError | None]:
     """Exempt the backup if its target has a way to. Return the judgement, and the store's error, if any.
 
-    A backup that is exempt by its tag costs one request. If that request fails, the backup may well be
-    exempt, so the failure is only a warning.
+    A backup that is exempt by its tag costs two requests. If they fail, the backup may well be exempt, so
+    the failure is only a warning.
     """
     store, tags = target.store, target.settings.tags
+    # Runs into a target without tags have no permission to read any, and must not pay for others' rules.
+    may_read_tags = bool(tags) and not target.error
+    read_tags = cache(partial(_read_tags, store, backup)) if may_read_tags else tags.copy
     by_hold = target.settings.provider.facts.traits.exempts_by_hold
     can_exempt = lifecycle.may_have_rules if by_hold else EXPIRY_TAG in tags
     is_due = target.has_new_pin or by_hold
@@ -174,7 +215,7 @@ def _exempt_and_judge(
     if can_exempt and not error:
         try:
             with suppress(ObjectNotFoundError):  # deleted since the listing
-                is_due = is_due or store.read_tags(backup.key).get(EXPIRY_TAG) == EXPIRY_TAG_EXPIRES
+                is_due = is_due or _is_expiring(read_tags())
                 if is_due:
                     is_exempt = _exempt(store, backup, until)
         except StorageError as caught:
@@ -183,7 +224,7 @@ def _exempt_and_judge(
     attempt = ExemptionAttempt(
         f"{store.location}/{backup.key}", until, is_exempt, failure, tags, target.option
     )
-    exemption = judge_exemption(attempt, lifecycle)
+    exemption = _judge_pin(attempt, lifecycle, read_tags)
     if error and not exemption.error:
         return Exemption(False, describe_unexempted(store, error)), error
     return exemption, error

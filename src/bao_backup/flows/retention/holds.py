@@ -23,8 +23,7 @@ from bao_backup.core.catalog.names import (
     plain_key,
     relocate_key,
 )
-from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.errors.base import one_line
+from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
 from bao_backup.core.retention.continuity import (
