@@ -15,6 +15,7 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
 from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.run.observations import observe
 from bao_backup.core.run.partial_success import judge_stored_backup
 from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts
@@ -175,6 +176,17 @@ def test_a_rule_that_cannot_spare_a_pin_fails_a_backup_unless_the_pin_is_automat
         run.pin(key, now + timedelta(days=30))
     result = run.back_up()
     assert (result.pin_not_exempt, len(result.warnings)) == (not is_automatic, 1)
+    assert (key in observe(result).found.get("PinNotExempt", "")) is not is_automatic
+
+
+@pytest.mark.parametrize("method", [None, "describe", "read_tags"])
+@pytest.mark.parametrize("tags", [TAGS, {"tier": "short"}])
+def test_only_a_backup_that_read_the_rules_and_the_tags_rules_out_a_threatened_pin(run, tags, method):
+    run.settings = replace(run.settings, target=Target(tags=tags))
+    run.bucket.facts = StoreFacts(lifecycle=(BY_TAG,))
+    run.pin(run.back_up().key)
+    faults = [Fault(method, StorageUnavailableError("inspect", "503"))] if method else []
+    assert ("PinNotExempt" in observe(run.back_up(*faults)).clear) is (method is None)
 
 
 def test_on_google_a_backup_holds_a_pinned_one_once_a_rule_exists_and_releases_it_after_an_unpin(run):

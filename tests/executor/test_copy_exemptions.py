@@ -178,6 +178,7 @@ def test_a_failed_exemption_is_an_error_only_if_a_rule_must_be_expected(
     result = COPY.build_result(outcome, datetime.now(UTC), datetime.now(UTC))
     assert isinstance(outcome.error, PinNotExemptError) is (is_in_danger and not routine)
     assert (result.pin_not_exempt, len(outcome.verdicts)) == (is_in_danger, 3)
+    assert (site.keys[0] in result.pin_danger) is is_in_danger
 
 
 @pytest.mark.parametrize(
@@ -285,7 +286,9 @@ def test_an_automatic_pin_fails_a_copy_if_the_source_does_not_keep_the_backup_ei
         source.store.facts = rule
     if original == "lost":
         source.store.delete(site.keys[0])
-    assert isinstance(site.copy(target=untagged, source=source).error, PinNotExemptError) is fails
+    outcome = site.copy(target=untagged, source=source)
+    assert isinstance(outcome.error, PinNotExemptError) is fails
+    assert COPY.build_result(outcome, datetime.now(UTC), datetime.now(UTC)).pin_danger == ""
 
 
 @pytest.mark.parametrize(("name", "option"), [("far", "--target-name far"), (None, "--target URL")])

@@ -11,6 +11,7 @@ from tests.fakes.store import Fault
 from bao_backup.core.documents.provider_options import S3Options
 from bao_backup.core.documents.target import LockMode, ObjectLock, Target
 from bao_backup.core.errors.storage import StorageUnavailableError
+from bao_backup.core.run.observations import observe
 from bao_backup.core.run.partial_success import judge_stored_backup
 from bao_backup.core.storage.facts import StoreFacts, UnknownFact
 from bao_backup.executor.tasks.table import COPY
@@ -34,6 +35,8 @@ def test_a_backup_is_stored_and_exits_10_only_if_the_bucket_reports_no_lock(tmp_
     for_manager = run.end().result
     result, _ = judge_stored_backup(for_manager)
     assert (for_manager.exit_code, result.succeeded, result.exit_code) == (0, True, code)
+    found, clear = observe(for_manager)
+    assert ("LockMissing" in found, "LockMissing" in clear) == (code == 10, code == 0)
 
 
 @pytest.mark.parametrize(("target", "facts", "code"), CASES)
@@ -55,3 +58,6 @@ def test_a_copy_warns_if_the_buckets_settings_are_unavailable(tmp_path):
         Fault("describe", StorageUnavailableError("inspect", "503")), target=DECLARED
     )
     assert (outcome.error, len(outcome.warnings)) == (None, 1)
+    assert (
+        "LockMissing" not in observe(COPY.build_result(outcome, datetime.now(UTC), datetime.now(UTC))).clear
+    )

@@ -499,6 +499,21 @@ def a_failed_retention(user):
     user.follow("trigger")
 
 
+@scenario(Code.PIN_NOT_EXEMPT)
+@scenario(Code.LOCK_MISSING)
+def a_repaired_bucket(user):
+    """The last backup found a fault in its bucket's settings, and the fault is gone."""
+    code = user.code.value
+    found = Condition(
+        type=code, status="True", reason=code, message="x", last_transition_time=datetime.now(UTC)
+    )
+    user.seed_status(conditions=(found,))
+    user.configure()
+    user.serve()
+    user.hear()
+    user.follow("trigger")
+
+
 @scenario(Code.RECEIVER_FAILING)
 def a_failing_receiver(user):
     """A receiver returns 500 and then recovers. The manager's next delivery resolves the finding."""

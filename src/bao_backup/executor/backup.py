@@ -31,7 +31,7 @@ from bao_backup.flows.retention.exemptions import (
     exempt_all_pinned,
 )
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.default_lock import find_missing_lock
+from bao_backup.flows.storage.default_lock import LockCheck, check_default_lock
 from bao_backup.ports import Bao, Clock, Reporter, Store
 from bao_backup.wiring import (
     connect_for_run,
@@ -167,16 +167,21 @@ def execute_backup(
 
 def _check_protection(result: Result, receipt: Receipt, target: ListedTarget, context: RunContext) -> Result:
     """Check the new backup's lock, exempt the pinned backups, and add what failed to the result."""
-    warnings = list(result.warnings)
+    lock = LockCheck(is_unchecked=True)
     try:
-        if receipt.locked_until is None and find_missing_lock(target.store, target.settings, warnings.append):
-            result = replace(result, lock_missing=True)
+        lock = LockCheck() if receipt.locked_until else check_default_lock(target.store, target.settings)
         unexempted = exempt_all_pinned(target, context)
     except Exception as error:  # noqa: BLE001 - neither a signal nor a defect undoes the backup
         cause = wrap_if_unexpected("exempt pinned backups", error)
-        unexempted = Unexempted((describe_unexempted(target.store, cause),))
+        unexempted = Unexempted((describe_unexempted(target.store, cause),), is_unchecked=True)
     return replace(
-        result, warnings=(*warnings, *unexempted.warnings), pin_not_exempt=unexempted.error is not None
+        result,
+        warnings=(*result.warnings, *lock.warnings, *unexempted.warnings),
+        pin_not_exempt=unexempted.error is not None,
+        pin_danger=unexempted.danger or "",
+        pins_unchecked=unexempted.is_unchecked,
+        lock_missing=lock.error is not None,
+        lock_unchecked=lock.is_unchecked,
     )
 
 

@@ -8,7 +8,7 @@ from bao_backup.core.run.observations import OBSERVED_CODES, observe
 from bao_backup.core.run.outcome import Outcome, Result
 
 NOW = datetime(2026, 11, 22, tzinfo=UTC)
-LOSS, FORK, PLAIN = OBSERVED_CODES
+LOSS, FORK, PLAIN, *PROTECTION = OBSERVED_CODES
 LISTED = {"location": "s3://backups", "stored": 3}
 WARNED = {"warnings": ("something",)}
 COPY = {"reason": "BackupsCopied"}
@@ -18,13 +18,15 @@ FAILED = {"outcome": Outcome.FAILED, "reason": "StorageDenied", "exit_code": 5}
 @pytest.mark.parametrize(
     ("fields", "found", "clear"),
     [
-        pytest.param(LISTED | WARNED, [], [LOSS, FORK, PLAIN], id="all is well"),
-        pytest.param(LISTED | {"shrunk": "a.snap"}, [LOSS], [FORK, PLAIN], id="a loss"),
-        pytest.param(LISTED | {"forked": "a", "encryption_stopped": True}, [FORK, PLAIN], [LOSS], id="two"),
+        pytest.param(LISTED | WARNED, [], [LOSS, FORK, PLAIN, *PROTECTION], id="all is well"),
+        pytest.param(LISTED | {"shrunk": "a.snap"}, [LOSS], [FORK, PLAIN, *PROTECTION], id="a loss"),
+        pytest.param(
+            LISTED | {"forked": "a", "encryption_stopped": True}, [FORK, PLAIN], [LOSS, *PROTECTION], id="two"
+        ),
         pytest.param(WARNED | {"location": "s3://backups"}, [], [], id="the listing failed"),
         pytest.param(WARNED, [], [], id="interrupted before the listing"),
         pytest.param({}, [], [], id="no count"),
-        pytest.param(COPY | WARNED, [], [LOSS, FORK], id="a copy"),
+        pytest.param(COPY | WARNED, [], [LOSS, FORK, *PROTECTION], id="a copy"),
         pytest.param(FAILED, [], [], id="a failure"),
         pytest.param(FAILED | {"forked": "a"}, [FORK], [], id="a failed copy saw a fork"),
     ],

@@ -72,6 +72,8 @@ RESOLVED_BY_RUN = frozenset(
         Code.COPY_FAILED,
         Code.PRUNE_FAILED,
         Code.ENCRYPTION_STOPPED,
+        Code.PIN_NOT_EXEMPT,
+        Code.LOCK_MISSING,
         Code.RETENTION_FAILED,
     }
 )

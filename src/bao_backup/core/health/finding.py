@@ -21,6 +21,7 @@ from bao_backup.core.health.remedies import (
     remedy_for_reason,
 )
 from bao_backup.core.retention.continuity import RESTORE_CAUSE_PHRASE, fork_hint, loss_hint
+from bao_backup.core.storage.facts import NO_DEFAULT_LOCK_HINT
 from bao_backup.core.values import Moment, Value
 
 _MAX_MESSAGE_LENGTH = 1000
@@ -58,6 +59,8 @@ class Code(StrEnum):
     CLUSTER_FORKED = "ClusterForked"
     INVENTORY_DROPPED = "InventoryDropped"
     ENCRYPTION_STOPPED = "EncryptionStopped"
+    PIN_NOT_EXEMPT = "PinNotExempt"
+    LOCK_MISSING = "LockMissing"
     SUSPENDED = "Suspended"
     KEYS_NOT_PROVEN = "KeysNotProven"
     SAFE_OUTDATED = "SafeOutdated"
@@ -133,6 +136,12 @@ CODES = {
     Code.ENCRYPTION_STOPPED: CodeFacts(
         _WARNING, "if intended, this clears in 30 days; otherwise turn encryption back on"
     ),
+    Code.PIN_NOT_EXEMPT: CodeFacts(
+        _WARNING,
+        'remove the lifecycle rule, or follow "Keep pinned backups from a rule" in the manual, or download '
+        "and unpin the backup",
+    ),
+    Code.LOCK_MISSING: CodeFacts(_WARNING, NO_DEFAULT_LOCK_HINT),
     Code.SUSPENDED: CodeFacts(_WARNING, "remove spec.backup.suspend or spec.paused to resume"),
     Code.KEYS_NOT_PROVEN: CodeFacts(
         _WARNING,

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from bao_backup.core.health.finding import Code, Finding, build_finding, failure_finding, observed_finding
 from bao_backup.core.health.one_time_findings import restored_finding, run_warning_finding
 from bao_backup.core.reconcile.backup.fallback import describe_fallback
-from bao_backup.core.run.observations import observe
+from bao_backup.core.run.observations import PROTECTION_CODES, observe
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.schedule.credential_expiry import is_warning_due
@@ -111,10 +111,9 @@ def _backup_findings(run: RunReport) -> Iterator[Finding]:
 def _observed_findings(run: RunReport) -> Iterator[Finding]:
     """Yield the findings that a backup run observed in each of its targets.
 
-    If the target that took the backup has such a finding, it is not repeated for the targets that received
-    copies.
+    If the target that took the backup has a hold, it is not repeated for the targets that received copies.
     """
-    found_by_backup = observe(run.target_results[run.backup_target]).found
+    found_by_backup = observe(run.target_results[run.backup_target]).found.keys() - PROTECTION_CODES
     forks = [result.forked for result in run.target_results.values()]
     for name, result in run.target_results.items():
         prefix = f"in the target {name}, " if name else ""

@@ -20,6 +20,8 @@ class Exemption(NamedTuple):
     warning: str | None = None
     #: Set if a rule must be expected to delete the backup before its pin ends. `warning` has its message.
     error: PinNotExemptError | None = None
+    #: Whether a request failed whose answer could have changed this outcome.
+    is_unchecked: bool = False
 
 
 class Lifecycle(NamedTuple):

@@ -9,12 +9,17 @@ from typing import NamedTuple
 
 from bao_backup.core.catalog import plaintext
 from bao_backup.core.run.outcome import Result
+from bao_backup.core.storage.facts import NO_DEFAULT_LOCK
 
 #: The codes of these findings, which are also the types of their conditions.
 INVENTORY_DROPPED = "InventoryDropped"
 CLUSTER_FORKED = "ClusterForked"
 ENCRYPTION_STOPPED = "EncryptionStopped"
-OBSERVED_CODES = (INVENTORY_DROPPED, CLUSTER_FORKED, ENCRYPTION_STOPPED)
+PIN_NOT_EXEMPT = "PinNotExempt"
+LOCK_MISSING = "LockMissing"
+#: These depend on a bucket's settings, so each target has its own. Holds, in contrast, are copied.
+PROTECTION_CODES = frozenset({PIN_NOT_EXEMPT, LOCK_MISSING})
+OBSERVED_CODES = (INVENTORY_DROPPED, CLUSTER_FORKED, ENCRYPTION_STOPPED, PIN_NOT_EXEMPT, LOCK_MISSING)
 
 
 class Observations(NamedTuple):
@@ -32,11 +37,17 @@ def observe(result: Result) -> Observations:
         INVENTORY_DROPPED: result.loss_in_words,
         CLUSTER_FORKED: result.forked,
         ENCRYPTION_STOPPED: plaintext.ENCRYPTION_STOPPED if result.encryption_stopped else "",
+        PIN_NOT_EXEMPT: result.pin_danger,
+        LOCK_MISSING: NO_DEFAULT_LOCK if result.lock_missing else "",
     }
     found = {code: description for code, description in descriptions.items() if description}
     checked = set(OBSERVED_CODES if has_listed_target(result) else ())
     if not _is_backup(result):
         checked.discard(ENCRYPTION_STOPPED)  # a copy reports this only as a warning
+    if result.pins_unchecked:
+        checked.discard(PIN_NOT_EXEMPT)
+    if result.lock_unchecked:
+        checked.discard(LOCK_MISSING)
     return Observations(found, frozenset(checked - found.keys()))
 
 

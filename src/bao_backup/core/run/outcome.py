@@ -99,8 +99,13 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     encryption_stopped: bool = False
     #: For a backup and a routine copy: whether it failed to exempt a pinned backup that a rule will delete.
     pin_not_exempt: bool = False
+    #: A description of that danger, unless only automatic pins are affected. Older releases omit it.
+    pin_danger: str = ""
     #: For a backup and a copy: whether the bucket reports no default lock, although `s3.objectLock` is set.
     lock_missing: bool = False
+    #: Whether the run could not rule out such a pin, or a missing lock.
+    pins_unchecked: bool = False
+    lock_unchecked: bool = False
     warnings: tuple[str, ...] = ()
     #: The warnings, other than `restores`, that repeat a finding. They raise no alert of their own, and are
     #: the first to go from a result that is too long. Releases up to 0.11.0 omit it.

@@ -289,6 +289,7 @@ def _truncate_result(result: Result, limits: _Limits, more_warnings: int = 0) ->
         if limits.list_items and _json_size(result.loss) <= limits.message_bytes // 2
         else "",
         forked=_truncate_text(result.forked, limits.item_bytes),
+        pin_danger=_truncate_text(result.pin_danger, limits.message_bytes // 2),
         restores=restores,
         sha256=_truncate_text(result.sha256, _MAX_NAME_BYTES),
         server_version=_truncate_text(result.server_version, _MAX_NAME_BYTES),

@@ -155,6 +155,7 @@ def _back_up_and_copy(
             loss=result.loss or copied.loss,
             forked=result.forked or copied.forked,
             pin_not_exempt=result.pin_not_exempt or copied.pin_not_exempt,
+            pin_danger=result.pin_danger or copied.pin_danger,
             lock_missing=result.lock_missing or copied.lock_missing,
         )
     result = replace(

@@ -15,7 +15,6 @@ from bao_backup.core.errors.base import BaoBackupError, DeadlineError, Interrupt
 from bao_backup.core.errors.storage import (
     CopiesMissingError,
     ObjectArchivedError,
-    PinNotExemptError,
     StorageError,
 )
 from bao_backup.core.formatting import format_count
@@ -98,8 +97,8 @@ class RouteOutcome:
     broken: int
     #: How many backups have no copy because they have no signature.
     unsigned: int
-    #: Set if a lifecycle rule must be expected to delete a pinned copy.
-    exemption_error: PinNotExemptError | None
+    #: What failed when the pinned copies were exempted from lifecycle rules.
+    unexempted: Unexempted
 
 
 def execute_route(route: Route, percent: int, context: RunContext, *, routine: bool) -> RouteOutcome:
@@ -195,7 +194,7 @@ def execute_route(route: Route, percent: int, context: RunContext, *, routine: b
         len(archived),
         broken,
         unsigned,
-        unexempted.error,
+        unexempted,
     )
 
 

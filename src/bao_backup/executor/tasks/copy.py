@@ -54,9 +54,11 @@ from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.retention.plan import JustifiedPlan
 from bao_backup.flows.retention.turns import check_newest_is_own
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.default_lock import find_missing_lock
+from bao_backup.flows.storage.default_lock import LockCheck, check_default_lock
 from bao_backup.flows.storage.real_times import with_real_times
 from bao_backup.flows.verify.verdicts import VerifiedBackup
+
+_UNCHECKED_LOCK = LockCheck(is_unchecked=True)
 
 
 class Holds(NamedTuple):
@@ -86,8 +88,8 @@ class CopyOutcome:
     #: How many backups in the destination are recorded as damaged, or lost. None: unknown.
     damaged: int | None = None
     holdings: Holdings | None = None
-    #: Whether the destination's bucket lacks the default lock that `s3.objectLock` declares.
-    lock_missing: bool = False
+    #: Whether the destination's bucket has the default lock that `s3.objectLock` declares.
+    lock: LockCheck = _UNCHECKED_LOCK
     #: See `Result.repetitions`.
     repetitions: tuple[str, ...] = ()
 
@@ -141,11 +143,12 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
         _hand_over_restores(request, planned, context)
     damaged = None if error else count_damaged(copies)
     warnings = [*planned.warnings, *(warning for outcome in outcomes for warning in outcome.warnings)]
-    missing_lock = None
+    lock = _UNCHECKED_LOCK
     if error is None:
-        missing_lock = find_missing_lock(destination.store, destination.target, warnings.append)
+        lock = check_default_lock(destination.store, destination.target)
+        warnings += lock.warnings
         # A routine copy has not failed: its result tells the manager or the backup run.
-        error = None if request.routine else _find_failed_guarantee(outcomes, missing_lock)
+        error = None if request.routine else _find_failed_guarantee(outcomes, lock.error)
     warnings += _describe_gap(destination, too_old, planned.copies)
     hold_warnings = tuple(_describe_destination_holds(destination, copies, planned.sources))
     return CopyOutcome(
@@ -167,7 +170,7 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
             was_empty=not planned.copies,
             discarded=None if planned.copies else find_emptying_discard(destination.store, prefix),
         ),
-        lock_missing=missing_lock is not None,
+        lock=lock,
     )
 
 
@@ -204,7 +207,7 @@ def _find_failed_guarantee(
     """Return the first exemption error, or else `missing_lock`, unless a failed copy matters more."""
     if any(verdict.exit_code for outcome in outcomes for verdict in outcome.verdicts):
         return None
-    return next(filter(None, (outcome.exemption_error for outcome in outcomes)), missing_lock)
+    return next(filter(None, (outcome.unexempted.error for outcome in outcomes)), missing_lock)
 
 
 def outcome_when_not_due(request: CopyRequest, planned: CopyPlan) -> CopyOutcome:
@@ -243,6 +246,7 @@ def build_result(outcome: CopyOutcome, started: datetime, finished: datetime) ->
             finished=finished,
             warnings=outcome.warnings,
         )
+    pins = [route.unexempted for route in outcome.routes]
     return msgspec.structs.replace(
         result,
         **outcome.holds._asdict(),
@@ -250,8 +254,12 @@ def build_result(outcome: CopyOutcome, started: datetime, finished: datetime) ->
         damaged=outcome.damaged,
         left_out=sum(route.broken for route in outcome.routes),
         holdings=outcome.holdings,
-        pin_not_exempt=any(route.exemption_error for route in outcome.routes),
-        lock_missing=outcome.lock_missing,
+        pin_not_exempt=any(unexempted.error for unexempted in pins),
+        pin_danger=next(filter(None, (unexempted.danger for unexempted in pins)), ""),
+        # A copy that was not due has no routes.
+        pins_unchecked=not pins or any(unexempted.is_unchecked for unexempted in pins),
+        lock_missing=outcome.lock.error is not None,
+        lock_unchecked=outcome.lock.is_unchecked,
     )
 
 

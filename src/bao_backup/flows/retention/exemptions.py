@@ -70,6 +70,10 @@ class Unexempted(NamedTuple):
     warnings: tuple[str, ...] = ()
     #: Set if a rule must be expected to delete one of them before its pin ends.
     error: PinNotExemptError | None = None
+    #: Describes that danger, unless only automatic pins are affected.
+    danger: str | None = None
+    #: Whether a failure may have hidden such a danger.
+    is_unchecked: bool = False
 
 
 def exempt_pinned(
@@ -119,8 +123,10 @@ def _judge_pin(
 ) -> Exemption:
     """Judge a pin by its backup's own tags, if they matter. If they cannot be read, the target's count."""
     if attempt.failure or any(rule.tags for rule in lifecycle.rules):
-        with suppress(StorageError):  # the printed policies allow this only if the target has tags
+        try:
             attempt = attempt._replace(tags=read_tags())
+        except StorageError as error:  # the printed policies allow this only if the target has tags
+            return judge_exemption(attempt, lifecycle)._replace(is_unchecked=error.transient)
     return judge_exemption(attempt, lifecycle)
 
 
@@ -149,12 +155,20 @@ def exempt_all_pinned(
         warnings.append(describe_unexempted(target.store, target.error))
     elif target.settings.provider.facts.traits.exempts_by_hold:
         warnings += _release_object_holds(target, context)
-    error = None
+    error = danger = None
+    is_unchecked = target.error is not None
     for pin, exemption in _judge_pins(target, context):
         warnings.append(exemption.warning)
-        if exemption.error and not _only_warns(pin, target, source, context):
+        is_unchecked |= exemption.is_unchecked
+        if exemption.error is None:
+            continue
+        if not _is_automatic(target.store, pin):
             error = exemption.error
-    return Unexempted(tuple(dict.fromkeys(filter(None, warnings))), error)
+            danger = f"the pinned backup {pin.backup} is in danger in {target.store.location}: {error.why}"
+        # Nobody asked for an automatic pin, so it fails only a copy whose source does not keep it either.
+        elif source and not _keeps_original(source, pin, context):
+            error = exemption.error
+    return Unexempted(tuple(dict.fromkeys(filter(None, warnings))), error, danger, is_unchecked)
 
 
 def was_ever_pinned(backup: StoredBackup) -> bool:
@@ -226,23 +240,21 @@ def _exempt_and_judge(
     )
     exemption = _judge_pin(attempt, lifecycle, read_tags)
     if error and not exemption.error:
-        return Exemption(False, describe_unexempted(store, error)), error
+        return Exemption(False, describe_unexempted(store, error), is_unchecked=True), error
+    if lifecycle.unknown_reason and not lifecycle.is_routinely_unknown:
+        return exemption._replace(is_unchecked=True), error
     return exemption, error
 
 
-def _only_warns(
-    pin: AttestationName, target: ListedTarget, source: ListedTarget | None, context: RunContext
-) -> bool:
-    """Whether a rule that defeats this pin in the target is no reason to fail the run.
-
-    Nobody asked for an automatic pin, so it fails only a copy whose source does not keep the backup either.
-    """
+def _is_automatic(store: Store, pin: AttestationName) -> bool:
     try:
-        is_automatic = read_pin(target.store, attestation_key(*pin)).automatic
+        return read_pin(store, attestation_key(*pin)).automatic
     except StorageError:
         return False  # it may be a user's pin
-    if source is None or not is_automatic:
-        return is_automatic
+
+
+def _keeps_original(source: ListedTarget, pin: AttestationName, context: RunContext) -> bool:
+    """Whether the pinned backup is neither broken in the source, nor threatened by its rules."""
     originals = list(find_forms(source.backups, pin.backup))
     in_source = _judge_pins(source._replace(backups=originals), context)
     return not (any(map(is_broken, originals)) or any(exemption.error for _, exemption in in_source))

@@ -1,6 +1,6 @@
 """Finds out whether a bucket lacks the default lock that its target's `s3.objectLock` declares."""
 
-from collections.abc import Callable
+from typing import NamedTuple
 
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import PartialSuccessError
@@ -9,24 +9,31 @@ from bao_backup.core.storage.facts import NO_DEFAULT_LOCK, NO_DEFAULT_LOCK_HINT
 from bao_backup.ports import Store
 
 
-def find_missing_lock(
-    store: Store, target: Target, warn: Callable[[str], None]
-) -> PartialSuccessError | None:
-    """Warn and return an error if the target relies on a default lock, and the bucket reports none.
+class LockCheck(NamedTuple):
+    """What a run found out about its bucket's default lock."""
+
+    warnings: tuple[str, ...] = ()
+    #: Set if the lock is missing. `warnings` has its message.
+    error: PartialSuccessError | None = None
+    #: Whether the bucket's settings were unavailable.
+    is_unchecked: bool = False
+
+
+def check_default_lock(store: Store, target: Target) -> LockCheck:
+    """Return a warning and an error if the target relies on a default lock, and the bucket reports none.
 
     Settings that the identity may not read prove nothing. Any other failure to read them is a warning.
     """
     if not target.relies_on_default_lock:
-        return None
+        return LockCheck()
     try:
         facts = store.describe()
     except StorageError as error:
-        warn(f"cannot check whether {store.location} locks new objects: {error.why}")
-        return None
+        warning = f"cannot check whether {store.location} locks new objects: {error.why}"
+        return LockCheck((warning,), is_unchecked=True)
     if not facts.lacks_default_lock:
-        return None
+        return LockCheck()
     missing = PartialSuccessError(
         f"lock the backups in {store.location}", NO_DEFAULT_LOCK, hint=NO_DEFAULT_LOCK_HINT
     )
-    warn(missing.message)
-    return missing
+    return LockCheck((missing.message,), missing)

@@ -255,6 +255,38 @@ def test_a_shrunk_or_forked_mark_in_a_secondary_target_is_a_finding(field, code)
     assert held not in findings(world)
 
 
+UNPROTECTED = [
+    ("PinNotExempt", {"pin_danger": "a.snap is in danger"}, {"pins_unchecked": True}),
+    ("LockMissing", {"lock_missing": True}, {"lock_unchecked": True}),
+]
+
+
+@pytest.mark.parametrize(("code", "found", "unchecked"), UNPROTECTED)
+def test_a_threatened_pin_or_a_missing_lock_is_a_finding_of_each_target_until_a_run_rules_it_out(
+    code, found, unchecked
+):
+    world = at_the_first_slot(VAULTED)
+    for hour, backup, copy, subjects in (
+        ("02:00", found, found, {"", "vaulted"}),
+        ("03:00", unchecked, unchecked, {"", "vaulted"}),
+        ("04:00", {}, found, {"vaulted"}),
+        ("05:00", {}, {}, set()),
+    ):
+        world.finish(stored=1, **backup)
+        world.settle()
+        end_task(world, **copy)
+        assert findings(world) == {(code, subject, "warning") for subject in subjects}
+        world.until(at(hour))
+
+
+def test_a_missing_lock_in_a_fallback_target_is_a_finding_of_that_target():
+    world = at_the_first_slot(NEAR)
+    finish(world, "StorageUnreachable")
+    world.finish(stored=1, lock_missing=True)
+    world.settle()
+    assert {subject for code, subject, _ in findings(world) if code == "LockMissing"} == {"near"}
+
+
 def test_a_failed_copy_is_a_finding_and_is_retried_before_the_next_backup():
     world = at_the_first_slot(VAULTED, NEAR)
     finish(world)

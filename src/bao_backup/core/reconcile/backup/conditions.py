@@ -7,7 +7,7 @@ are secure.
 the cause may be transient, as when an autoscaler adds a node. If it persists, the run fails with that cause.
 
 `InventoryDropped` and `ClusterForked` report losses and forks that wait for `accept`. A secondary target may
-have its own. `EncryptionStopped` is maintained with them.
+have its own. `EncryptionStopped`, `PinNotExempt` and `LockMissing` are maintained with them.
 """
 
 from bao_backup.core.documents.secondary_targets import PRIMARY
@@ -17,7 +17,13 @@ from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.observed import Blocked, RecordEvent
 from bao_backup.core.reconcile.backup.preflight import check_encryption, describe_problems
 from bao_backup.core.retention.continuity import describe_loss_hold
-from bao_backup.core.run.observations import CLUSTER_FORKED, INVENTORY_DROPPED, observe
+from bao_backup.core.run.observations import (
+    CLUSTER_FORKED,
+    INVENTORY_DROPPED,
+    OBSERVED_CODES,
+    PROTECTION_CODES,
+    observe,
+)
 from bao_backup.core.run.outcome import Result
 
 DOCUMENT_VALID = "DocumentValid"
@@ -142,43 +148,44 @@ def find_pending_pods_condition(status: BackupStatus, run_name: str = "") -> Con
     return condition
 
 
-def record_observations(context: ReconcileContext, result: Result, *, by_fallback: bool) -> None:
+def record_observations(context: ReconcileContext, result: Result, fallback: str | None) -> None:
     """Set a condition for each problem that a backup found, and remove those that it ruled out.
 
-    The conditions describe the primary target, so a backup that went to a fallback target (`by_fallback`)
-    never removes them.
+    The conditions describe the primary target, so a backup that went to a `fallback` target never removes
+    them. What it says about that target's bucket is recorded as after a copy.
     """
     found, clear = observe(result)
     for code, description in found.items():
-        _set_found_condition(context, code, code, _format_target_prefix(context) + description, result)
-    if not by_fallback:
+        type_ = f"{code}-{fallback}" if fallback and code in PROTECTION_CODES else code
+        _set_found_condition(context, type_, code, _format_target_prefix(context) + description, result)
+    if fallback:
+        context.remove_condition(*(f"{code}-{fallback}" for code in clear & PROTECTION_CODES))
+    else:
         context.remove_condition(*clear)
 
 
-def record_copy_holds(context: ReconcileContext, target: str, result: Result) -> None:
-    """After a copy, update the conditions that say whether retention is on hold in a secondary target.
+def record_copy_observations(context: ReconcileContext, target: str, result: Result) -> None:
+    """After a copy, update the conditions about the problems in a secondary target.
 
     Their types end with the target's name, as in `ClusterForked-offsite`. A hold that the primary target also
     has is not reported a second time.
     """
     found, clear = observe(result)
     for code, description in found.items():
-        if context.status.condition(code) is None:
+        if code in PROTECTION_CODES or context.status.condition(code) is None:
             message = f"in the target {target}, {description}"
             _set_found_condition(context, f"{code}-{target}", code, message, result)
     context.remove_condition(*(f"{code}-{target}" for code in clear))
 
 
-def has_hold(context: ReconcileContext, target: str) -> bool:
-    """Return whether a secondary target has a hold condition of its own."""
-    return any(
-        context.status.condition(f"{reason}-{target}") for reason in (INVENTORY_DROPPED, CLUSTER_FORKED)
-    )
+def has_copy_observations(context: ReconcileContext, target: str) -> bool:
+    """Return whether a secondary target has such a condition of its own."""
+    return any(context.status.condition(f"{code}-{target}") for code in OBSERVED_CODES)
 
 
-def remove_hold_conditions(context: ReconcileContext, target: str) -> None:
-    """Remove the hold conditions of a target that is no longer in the document."""
-    context.remove_condition(f"{INVENTORY_DROPPED}-{target}", f"{CLUSTER_FORKED}-{target}")
+def remove_copy_observations(context: ReconcileContext, target: str) -> None:
+    """Remove these conditions of a target that is no longer in the document."""
+    context.remove_condition(*(f"{code}-{target}" for code in OBSERVED_CODES))
 
 
 def _format_target_prefix(context: ReconcileContext) -> str:

@@ -20,7 +20,7 @@ from bao_backup.core.documents.status import (
 )
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.drill import DAMAGE_REASONS
-from bao_backup.core.reconcile.backup.conditions import record_copy_holds, remove_hold_conditions
+from bao_backup.core.reconcile.backup.conditions import record_copy_observations, remove_copy_observations
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
 from bao_backup.core.reconcile.backup.last_backup import record_run_listing
@@ -114,7 +114,7 @@ def _reconcile_active_run(context: ReconcileContext, kind: MaintenanceKind) -> N
             context.remove_condition(kind.condition)
             record_warnings(context, kind.display_name, None)
             if kind.task is Task.COPY:
-                remove_hold_conditions(context, kind.target or COPY)
+                remove_copy_observations(context, kind.target or COPY)
     elif status.active is not None:
         new_status = _track_run(context, kind, status, status.active)
         context.status = kind.replace_status(context.status, new_status)
@@ -337,7 +337,7 @@ def _record_result(
     record_run_listing(context, result, status.last_backup_count)
     if kind.task is Task.COPY:
         record_holdings(context, kind.target or COPY, result, after_failure=had_failed)
-        record_copy_holds(context, kind.target or COPY, result)
+        record_copy_observations(context, kind.target or COPY, result)
         retry_maintenance_after_copy(context, kind.target, result)
     if not kind.target:
         record_check_times(context, result)

@@ -13,7 +13,7 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.secondary_targets import COPY
 from bao_backup.core.documents.status import Attempt, MaintenanceStatus
-from bao_backup.core.reconcile.backup.conditions import has_hold
+from bao_backup.core.reconcile.backup.conditions import has_copy_observations
 from bao_backup.core.reconcile.backup.context import ReconcileContext
 from bao_backup.core.reconcile.backup.maintenance_kinds import MaintenanceKind, list_maintenance_kinds
 from bao_backup.core.run.outcome import DAMAGED_OR_LOST_REASONS, Result, may_have_missed_damage
@@ -27,9 +27,9 @@ def retry_maintenance_after_backup(context: ReconcileContext, attempt: Attempt, 
     """
     for kind in list_maintenance_kinds(None, context.status):
         if attempt.trigger is Trigger.MANUAL:
-            # Only a copy can detect that a hold in its target was accepted.
-            is_held = kind.task is Task.COPY and has_hold(context, kind.target or COPY)
-            is_due = is_held or bool(_failure_reason(context, kind)) or _lacks_success(context, kind)
+            # Only a copy can detect that a hold in its target was accepted, or its bucket was repaired.
+            has_finding = kind.task is Task.COPY and has_copy_observations(context, kind.target or COPY)
+            is_due = has_finding or bool(_failure_reason(context, kind)) or _lacks_success(context, kind)
         else:
             has_passed = not attempt.target and _has_passed_since_failure(context, kind, result)
             is_due = has_passed or _is_repaired(context, kind, attempt.target, result)

@@ -99,7 +99,7 @@ def record_success(context: ReconcileContext, attempt: Attempt, result: Result) 
     record_check_times(context, result)
     record_warnings(context, "backup", result)
     _record_restores(context, result)
-    record_observations(context, result, by_fallback=bool(attempt.target))
+    record_observations(context, result, attempt.target or None)
     # A run that was interrupted before its listing has not looked at its credentials either.
     if result.expiries or has_listed_target(result):
         context.update_status(
