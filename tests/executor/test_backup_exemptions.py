@@ -8,9 +8,11 @@ from tests.executor.runs import Run
 from tests.fakes.store import Fault, FaultyStore
 from tests.flows.site import KEY, SLOT
 
+from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.listing import build_catalog
 from bao_backup.core.catalog.names import attestation_key, backup_key, folder_of, pin_key, receipt_key
+from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
@@ -20,6 +22,12 @@ from bao_backup.core.run.partial_success import judge_stored_backup
 from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts
 from bao_backup.core.storage.providers import Provider
+from bao_backup.core.storage.settings import CredentialFiles
+from bao_backup.core.verify.scrub import ScrubPolicy
+from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.tasks.scrub import ScrubRequest
+from bao_backup.executor.tasks.table import SCRUB
+from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.retention.automatic_pins import (
     PinNotes,
     TargetBackups,
@@ -27,6 +35,8 @@ from bao_backup.flows.retention.automatic_pins import (
     copies_by_name,
     ensure_pinned,
 )
+from bao_backup.flows.run_context import RunContext
+from bao_backup.terminal.progress import LogReporter
 
 TAGS = {"bao-backup-expires": "true"}
 BY_TAG = ExpiryRule(days=30, tags=frozenset(TAGS.items()), spares=SparedPins.ALL)
@@ -187,6 +197,22 @@ def test_only_a_backup_that_read_the_rules_and_the_tags_rules_out_a_threatened_p
     run.pin(run.back_up().key)
     faults = [Fault(method, StorageUnavailableError("inspect", "503"))] if method else []
     assert ("PinNotExempt" in observe(run.back_up(*faults)).clear) is (method is None)
+
+
+@pytest.mark.parametrize("spec", [None, BackupSpec(schedule="@daily", target=Target())])
+def test_a_scrub_warns_of_a_threatened_pin_unless_its_manager_has_a_finding_for_that(run, spec, capsys):
+    run.bucket.facts = StoreFacts(lifecycle=(ExpiryRule(days=14),))
+    key = run.back_up().key
+    run.pin(key)
+    target = OpenTarget(run.bucket, run.settings.target, CredentialFiles())
+    selected = SelectedBackups(
+        target, run.settings.namespace, run.settings.name, settings=run.settings, spec=spec
+    )
+    capsys.readouterr()
+    context = RunContext(SystemClock(), Cancellation(SystemClock()), LogReporter())
+    SCRUB.run(ScrubRequest(selected, ScrubPolicy()), context)
+    (line,) = (line for line in capsys.readouterr().err.splitlines() if "pin" in line and key in line)
+    assert ("warning: " in line) is (spec is not None)
 
 
 def test_on_google_a_backup_holds_a_pinned_one_once_a_rule_exists_and_releases_it_after_an_unpin(run):

@@ -97,8 +97,10 @@ def _warn_of_lifecycle_conflicts(selected: SelectedBackups, context: RunContext)
         expected = replace(expected, retention=retention.policy, backup_interval=interval)
     for warning in describe_lifecycle_conflicts(facts, expected, settings.target.tags):
         context.reporter.report(WARNING_PREFIX + warning)
+    # A manager's run has no document. It only logs the pin, which the manager's backups and copies report.
+    prefix = "" if selected.spec is None else WARNING_PREFIX
     for _, warning in islice(find_threatened_pins(selected.store, pinned, facts, settings.target.tags), 1):
-        context.reporter.report(WARNING_PREFIX + warning)
+        context.reporter.report(prefix + warning)
 
 
 def build_result(outcome: ScrubOutcome, started: datetime, finished: datetime) -> Result:
