@@ -187,6 +187,7 @@ def test_a_rule_that_cannot_spare_a_pin_fails_a_backup_unless_the_pin_is_automat
     result = run.back_up()
     assert (result.pin_not_exempt, len(result.warnings)) == (not is_automatic, 1)
     assert (key in observe(result).found.get("PinNotExempt", "")) is not is_automatic
+    assert len(warnings_to_notify(result)) == is_automatic
 
 
 @pytest.mark.parametrize("method", [None, "describe", "read_tags"])

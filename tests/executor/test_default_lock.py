@@ -13,6 +13,7 @@ from bao_backup.core.documents.target import LockMode, ObjectLock, Target
 from bao_backup.core.errors.storage import StorageUnavailableError
 from bao_backup.core.run.observations import observe
 from bao_backup.core.run.partial_success import judge_stored_backup
+from bao_backup.core.run.warnings import warnings_to_notify
 from bao_backup.core.storage.facts import StoreFacts, UnknownFact
 from bao_backup.executor.tasks.table import COPY
 
@@ -37,6 +38,8 @@ def test_a_backup_is_stored_and_exits_10_only_if_the_bucket_reports_no_lock(tmp_
     assert (for_manager.exit_code, result.succeeded, result.exit_code) == (0, True, code)
     found, clear = observe(for_manager)
     assert ("LockMissing" in found, "LockMissing" in clear) == (code == 10, code == 0)
+    if found:
+        assert warnings_to_notify(for_manager) == ()
 
 
 @pytest.mark.parametrize(("target", "facts", "code"), CASES)

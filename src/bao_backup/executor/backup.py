@@ -21,6 +21,7 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.credential_expiry import sort_expiries
 from bao_backup.executor.retention import apply_retention
 from bao_backup.executor.targets.nesting import describe_nesting
+from bao_backup.flows.backup.backup_object import NO_LOCK_WARNING
 from bao_backup.flows.backup.diagnosis import TargetDiagnosis, diagnose_target
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
 from bao_backup.flows.retention.continuity import InventoryWatch
@@ -174,9 +175,11 @@ def _check_protection(result: Result, receipt: Receipt, target: ListedTarget, co
     except Exception as error:  # noqa: BLE001 - neither a signal nor a defect undoes the backup
         cause = wrap_if_unexpected("exempt pinned backups", error)
         unexempted = Unexempted((describe_unexempted(target.store, cause),), is_unchecked=True)
+    unlocked = (NO_LOCK_WARNING,) if lock.error else ()
     return replace(
         result,
         warnings=(*result.warnings, *lock.warnings, *unexempted.warnings),
+        repetitions=(*result.repetitions, *unlocked, *lock.repetitions, *unexempted.repetitions),
         pin_not_exempt=unexempted.error is not None,
         pin_danger=unexempted.danger or "",
         pins_unchecked=unexempted.is_unchecked,

@@ -151,12 +151,13 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
         error = None if request.routine else _find_failed_guarantee(outcomes, lock.error)
     warnings += _describe_gap(destination, too_old, planned.copies)
     hold_warnings = tuple(_describe_destination_holds(destination, copies, planned.sources))
+    of_pins = (warning for outcome in outcomes for warning in outcome.unexempted.repetitions)
     return CopyOutcome(
         location=destination.location,
         routes=outcomes,
         error=error,
         warnings=(*dict.fromkeys(warnings), *hold_warnings),
-        repetitions=_find_repetitions(request, planned, hold_warnings),
+        repetitions=_find_repetitions(request, planned, (*hold_warnings, *lock.repetitions, *of_pins)),
         too_old=len({plain_key(backup.key) for backup in too_old}),
         sources=tuple(source.selected.target.location for source in planned.sources),
         holds=_find_holds(destination, copies),
@@ -188,17 +189,18 @@ def _hand_over_restores(request: CopyRequest, planned: CopyPlan, context: RunCon
         context.reporter.report(f"cannot copy the restore records into the primary target: {error.why}")
 
 
-def _find_repetitions(
-    request: CopyRequest, planned: CopyPlan, hold_warnings: tuple[str, ...]
-) -> tuple[str, ...]:
-    """Return the warnings that would repeat a finding. The command `copy` has no findings but its failure."""
+def _find_repetitions(request: CopyRequest, planned: CopyPlan, observed: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the warnings that would repeat a finding. The command `copy` has no findings but its failure.
+
+    `observed` are the warnings about the destination's holds, lock and pins.
+    """
     if not request.routine:
         return ()
     plain_copies = describe_plain_copies(request.destination)
     # If the source has stopped encrypting, too, its backup has raised `EncryptionStopped`.
     if plain_copies in planned.warnings and first_plain_after_encryption(planned.sources[0].backups):
-        return (*hold_warnings, plain_copies)
-    return hold_warnings
+        return (*observed, plain_copies)
+    return observed
 
 
 def _find_failed_guarantee(

@@ -74,6 +74,8 @@ class Unexempted(NamedTuple):
     danger: str | None = None
     #: Whether a failure may have hidden such a danger.
     is_unchecked: bool = False
+    #: The warnings that repeat the finding about `danger`.
+    repetitions: tuple[str, ...] = ()
 
 
 def exempt_pinned(
@@ -155,6 +157,7 @@ def exempt_all_pinned(
         warnings.append(describe_unexempted(target.store, target.error))
     elif target.settings.provider.facts.traits.exempts_by_hold:
         warnings += _release_object_holds(target, context)
+    repetitions: list[str] = []
     error = danger = None
     is_unchecked = target.error is not None
     for pin, exemption in _judge_pins(target, context):
@@ -165,10 +168,13 @@ def exempt_all_pinned(
         if not _is_automatic(target.store, pin):
             error = exemption.error
             danger = f"the pinned backup {pin.backup} is in danger in {target.store.location}: {error.why}"
+            repetitions.append(error.message)
         # Nobody asked for an automatic pin, so it fails only a copy whose source does not keep it either.
         elif source and not _keeps_original(source, pin, context):
             error = exemption.error
-    return Unexempted(tuple(dict.fromkeys(filter(None, warnings))), error, danger, is_unchecked)
+    return Unexempted(
+        tuple(dict.fromkeys(filter(None, warnings))), error, danger, is_unchecked, tuple(repetitions)
+    )
 
 
 def was_ever_pinned(backup: StoredBackup) -> bool:

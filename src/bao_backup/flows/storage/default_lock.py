@@ -18,6 +18,11 @@ class LockCheck(NamedTuple):
     #: Whether the bucket's settings were unavailable.
     is_unchecked: bool = False
 
+    @property
+    def repetitions(self) -> tuple[str, ...]:
+        """The warnings that repeat the finding `LockMissing`."""
+        return self.warnings if self.error else ()
+
 
 def check_default_lock(store: Store, target: Target) -> LockCheck:
     """Return a warning and an error if the target relies on a default lock, and the bucket reports none.
