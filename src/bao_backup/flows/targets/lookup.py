@@ -139,9 +139,9 @@ class Lookup:
         alternatives = (
             self._failover_copies(choice.original, by_name=False, exclude=choice.copy) if failover else ()
         )
-        copies = FailoverCopies(
-            choice.original if choice.fault else choice.copy, alternatives, self._warn_about_failover
-        )
+        is_check_of_copy = not failover and chosen.backup.damaged
+        on_failover = self._warn_about_recorded_damage if is_check_of_copy else self._warn_about_failover
+        copies = FailoverCopies(choice.original if choice.fault else choice.copy, alternatives, on_failover)
         copies.fork = self._find_fork(choice.original.backup)
         copies.available = [
             *self.targets.wait_for(self.targets.authoritative),
@@ -436,6 +436,14 @@ class Lookup:
                 targets.warn(f"the target {copy.target.name} has a different snapshot as {key}")
 
     def _warn_about_failover(self, failed: BackupCopy, fault: CopyFault, copy: BackupCopy) -> None:
+        self.targets.warn(self._describe_failover(failed, fault, copy))
+
+    def _warn_about_recorded_damage(self, failed: BackupCopy, fault: CopyFault, copy: BackupCopy) -> None:
+        """Warn only of the damage. A check reports that as a finding, and must send no second alert."""
+        self.targets.warn(describe_recorded_damage(failed.backup.key))
+        self._context.reporter.report(self._describe_failover(failed, fault, copy))
+
+    def _describe_failover(self, failed: BackupCopy, fault: CopyFault, copy: BackupCopy) -> str:
         failed_target = failed.target.name
         next_target = copy.target.name
         digest = (
@@ -446,7 +454,7 @@ class Lookup:
         repair = ""
         if fault.repairable and next_target != failed_target:
             repair = f"; {self._repair_hint(failed.backup.key, failed_target, copy)}"
-        self.targets.warn(
+        return (
             f"{failed.backup.key} cannot be read from the target {failed_target} ({fault.why}); "
             f"reading the copy in the target {next_target}, {digest}{repair}"
         )
