@@ -1,5 +1,6 @@
 """Lists the targets of many clusters concurrently, for `health` and `report`."""
 
+import threading
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
@@ -51,6 +52,26 @@ class WatchedCluster(NamedTuple):
     is_partial: bool = False
 
 
+class _ClusterIds:
+    """Asks each cluster's servers for their ID once, whichever of its targets needs it first."""
+
+    def __init__(self, clusters: Mapping[str, WatchedCluster], deadline: float) -> None:
+        self._clusters = clusters
+        self._deadline = deadline
+        self._locks = {name: threading.Lock() for name in clusters}
+        self._ids: dict[str, str] = {}
+
+    def find(self, name: str) -> str:
+        """Return the cluster's ID. Empty if its servers do not tell it before the monotonic deadline."""
+        with self._locks[name]:
+            seconds = min(SERVER_TIMEOUT, self._deadline - time.monotonic())
+            if name not in self._ids and seconds > 0:
+                self._ids[name] = find_own_cluster_id(
+                    self._clusters[name].settings, lambda _why: None, seconds
+                )
+            return self._ids.get(name, "")
+
+
 def list_targets(
     clusters: Mapping[str, WatchedCluster], now: datetime, timeout: float
 ) -> dict[str, dict[str, ListingResult]]:
@@ -59,16 +80,14 @@ def list_targets(
     `timeout` only applies to clusters with several targets. A cluster's only target has no time limit.
     """
     # Servers that hang must leave most of the time to the stores.
-    servers_deadline = time.monotonic() + timeout / 3
+    ids = _ClusterIds(clusters, time.monotonic() + timeout / 3)
 
-    def list_target(cluster: WatchedCluster, target: WatchedTarget) -> ObservedTarget:
+    def list_target(cluster: str, target: WatchedTarget) -> ObservedTarget:
         selected = target.select()
         listing = _observe(selected, now)
-        seconds = min(SERVER_TIMEOUT, servers_deadline - time.monotonic())
-        if listing.newest is None or seconds <= 0:
+        if listing.newest is None:
             return listing
-        cluster_id = find_own_cluster_id(cluster.settings, lambda _why: None, seconds)
-        return without_neighbours(selected.store, listing, cluster_id, selected.trusted, now)
+        return without_neighbours(selected.store, listing, ids.find(cluster), selected.trusted, now)
 
     def check_sizes(
         target: WatchedTarget, listing: ObservedTarget, suspects: list[StoredBackup]
@@ -76,7 +95,7 @@ def list_targets(
         return listing._replace(wrong_sizes=find_wrong_sizes(target.select().store, suspects))
 
     list_queries: dict[TargetKey, Callable[[], ObservedTarget]] = {
-        (cluster, name): partial(list_target, watched, target)
+        (cluster, name): partial(list_target, cluster, target)
         for cluster, watched in clusters.items()
         for name, target in watched.targets.items()
     }
