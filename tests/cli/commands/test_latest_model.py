@@ -127,8 +127,12 @@ class State:
         return next(backup.key for backup in self.backups if backup.body == file.read_bytes())
 
 
+def first_key(backups):
+    return next((backup["key"] for backup in backups), None)
+
+
 def listed(printed):
-    return next((backup["key"] for backup in printed["backups"]), None)
+    return first_key(printed["backups"])
 
 
 def or_none(call):
@@ -149,10 +153,12 @@ def test_every_command_and_the_api_take_the_same_backup_for_latest(world, comman
         assert datetime.now(UTC).year == FIRST.year
         found = {
             "list": state.key_from("list", "--latest", pick=listed),
-            "show": state.key_from("show", "latest"),
-            "verify": state.key_from(
-                "verify", "latest", "--read-only", pick=lambda printed: printed[0]["key"]
+            "list --keys": state.key_from("list", "--latest", "--keys", pick=first_key),
+            "list --state": state.key_from(
+                "list", "--latest", "--state", "stored", "--since", "9d", pick=listed
             ),
+            "show": state.key_from("show", "latest"),
+            "verify": state.key_from("verify", "latest", "--read-only", pick=first_key),
             "download": state.downloaded(),
             "restore": state.key_from(*restore, "--latest"),
             "find": or_none(lambda: catalogue.find("latest").key),

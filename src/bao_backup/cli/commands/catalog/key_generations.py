@@ -12,22 +12,24 @@ from bao_backup.core.formatting import format_age, format_time
 from bao_backup.core.snapshot.contents import Inventory
 from bao_backup.core.verify.levels import Level
 from bao_backup.flows.attestations.key_proof import evaluate_keys, find_last_prove_result
-from bao_backup.flows.storage.read import read_receipt
+from bao_backup.flows.storage.read import Readable, read_receipt
 from bao_backup.terminal.output import print_json, print_message, print_table
 
 #: How many digits of a generation are printed: enough to distinguish generations.
 _GENERATION_DIGITS = 12
 
 
-def print_key_generations(selected: SelectedBackups, backups: Sequence[StoredBackup], output: str) -> None:
-    """Print the backups with their key generations, and whether the keys of the last `prove` open them."""
+def print_key_generations(
+    selected: SelectedBackups, store: Readable, backups: Sequence[StoredBackup], output: str
+) -> None:
+    """Print the key generations of the backups in `store`, and whether the last `prove`'s keys open them."""
     last_opened = find_last_prove_result(selected.store, selected.backups(), selected.trusted)
     rows = []
     for backup in backups:
         inventory = Inventory(entries=0, size=0)
         try:
             if backup.proven:
-                inventory = read_receipt(selected.store, backup.key).inventory
+                inventory = read_receipt(store, backup.key).inventory
         except ObjectArchivedError:
             print_message(f"warning: the keys of {backup.key} are unknown: its receipt is archived")
         rows.append((backup, inventory))

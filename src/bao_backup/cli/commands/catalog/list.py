@@ -48,6 +48,7 @@ from bao_backup.flows.retention.holds import describe_loss
 from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.storage.read import map_concurrently
 from bao_backup.flows.storage.real_times import with_real_times
+from bao_backup.flows.targets.failover import BackupCopy
 from bao_backup.flows.targets.listings import ListedTarget
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.ports import Store
@@ -135,7 +136,7 @@ def list_command(  # noqa: PLR0913 - one for each option
         raise ConfigurationError("select backups", why, hint="omit --state, or use --limit 1")
     selection = replace(
         selection,
-        proven=None if backup_state is None else backup_state != "unproven",
+        proven=None if latest or backup_state is None else backup_state != "unproven",
         limit=limit,
     )
     if others:
@@ -149,13 +150,23 @@ def list_command(  # noqa: PLR0913 - one for each option
             raise ConfigurationError("select backups", "--keys works for one cluster only", hint=hint)
         _list_all_clusters(source, selection, output, latest=latest)
     elif keys:
-        selected = select_backups(source)
-        selected = dataclasses.replace(
-            selected, listed=with_real_times(selected.store, selected.backups(), selection)
-        )
-        print_key_generations(selected, _apply_selection(selected, selection, latest=latest), output)
+        _list_keys(source, selection, output, latest=latest)
     else:
         _list_cluster(source, selection, output, latest=latest)
+
+
+def _list_keys(source: ClusterSelection, selection: Selection, output: str, *, latest: bool) -> None:
+    selected = select_backups(source)
+    lookup = open_lookup(source, selected) if latest else None
+    if lookup and (newest := _find_latest_across_targets(lookup, selection)):
+        print_key_generations(selected, newest.target.store, [newest.backup], output)
+        return
+    selected = dataclasses.replace(
+        selected, listed=with_real_times(selected.store, selected.backups(), selection)
+    )
+    print_key_generations(
+        selected, selected.store, _apply_selection(selected, selection, latest=latest), output
+    )
 
 
 def _list_cluster(source: ClusterSelection, selection: Selection, output: str, *, latest: bool) -> None:
@@ -212,6 +223,21 @@ def _matching_for_latest(backups: Iterable[StoredBackup], selection: Selection) 
     return [backup for backup in matching if selection.kind or backup.kind not in EXPLICIT_ONLY_KINDS]
 
 
+def _find_latest_across_targets(lookup: Lookup, selection: Selection) -> BackupCopy | None:
+    """Return the copy that other commands read for "latest", among the backups that match."""
+    among = None
+    if not selection.is_all:
+        among = {
+            plain_key(backup.key)
+            for target in lookup.targets.wait_for(lookup.targets.authoritative)
+            for backup in _matching_for_latest(
+                with_real_times(target.store, target.backups, selection), selection
+            )
+        }
+    copies = lookup.find_latest(among=among)
+    return copies.current if copies else None
+
+
 def _list_across_targets(
     lookup: Lookup, selected: SelectedBackups, selection: Selection, output: str, *, latest: bool
 ) -> None:
@@ -221,15 +247,15 @@ def _list_across_targets(
     that have a copy.
     """
     targets = lookup.targets
-    # Plain --latest means the "latest" of other commands, and waits only for the targets that they do.
-    is_latest = latest and selection.is_all
-    newest = lookup.find_latest() if is_latest else None
+    # --latest waits only for the targets that other commands do.
+    newest = _find_latest_across_targets(lookup, selection) if latest else None
     available = targets.wait_for(targets.authoritative if newest else targets.names)
     if newest:
         available += targets.wait_briefly(targets.copy_only)
     if not available:
         raise targets.errors[PRIMARY]
-    if is_latest and newest is None and (hint := lookup.describe_other_location(LATEST, PRIMARY)):
+    is_missing = latest and selection.is_all and newest is None
+    if is_missing and (hint := lookup.describe_other_location(LATEST, PRIMARY)):
         print_message(f"neither the primary target nor a fallback has a good backup, but {hint}")
     now = datetime.now(UTC)
     copies = _group_copies(available)
@@ -237,13 +263,10 @@ def _list_across_targets(
         authoritative = {target.name for target in available if target.authoritative}
         copies = {key: by_target for key, by_target in copies.items() if authoritative & by_target.keys()}
     all_backups = sorted(_first_copies(copies, available, selection), key=age_sort_key, reverse=True)
-    if latest and not is_latest:
-        matching = _matching_for_latest(all_backups, selection)
-        newest = lookup.find_latest(among={plain_key(backup.key) for backup in matching})
     if not latest:
         backups = selection.apply(all_backups)
     elif newest:
-        backups = with_real_times(newest.current.target.store, [newest.current.backup], selection)
+        backups = with_real_times(newest.target.store, [newest.backup], selection)
     else:
         backups = ()
     if output == "json":
