@@ -54,6 +54,7 @@ def test_a_copy_is_made_and_exits_10_only_if_the_bucket_reports_no_lock(
     result = COPY.build_result(outcome, datetime.now(UTC), datetime.now(UTC))
     assert (len(outcome.verdicts), result.exit_code) == (3, 0 if routine else code)
     assert (result.lock_missing, len(result.warnings)) == (code == 10, code == 10)
+    assert warnings_to_notify(result) == ()
 
 
 def test_a_copy_warns_if_the_buckets_settings_are_unavailable(tmp_path):

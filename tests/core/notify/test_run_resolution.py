@@ -68,3 +68,9 @@ def test_a_manual_drill_resolves_a_drill_failure_only_if_it_reached_the_failed_s
     )
     backup = run_of("backup", last_drilled=BY_HAND, last_drill_level=level)
     assert backup_resolves_failure(backup, "DrillFailed", "", FAILED, notes) == resolves
+
+
+@pytest.mark.parametrize("seen", [{}, {"pin_not_exempt": True}, {"lock_missing": True}])
+def test_a_backups_copy_resolves_a_copy_jobs_failure_only_if_pins_and_lock_are_safe(seen):
+    run = run_of("backup")._replace(target_results={"offsite": run_of("copy", **seen).result})
+    assert backup_resolves_failure(run, "CopyFailed", "offsite", FAILED, JobNotes()) == (not seen)

@@ -93,7 +93,9 @@ def backup_resolves_failure(
             missed = target in job_notes.damage and may_have_missed_damage(
                 result, emptied=run.primary_emptied
             )
-            return target != run.backup_target and not missed
+            # The command `copy` fails for these, too.
+            is_unprotected = result.pin_not_exempt or result.lock_missing
+            return target != run.backup_target and not missed and not is_unprotected
         case _:
             return False
 

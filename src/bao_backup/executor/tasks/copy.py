@@ -144,20 +144,24 @@ def execute(request: CopyRequest, planned: CopyPlan, context: RunContext) -> Cop
     damaged = None if error else count_damaged(copies)
     warnings = [*planned.warnings, *(warning for outcome in outcomes for warning in outcome.warnings)]
     lock = _UNCHECKED_LOCK
+    is_partial = False
     if error is None:
         lock = check_default_lock(destination.store, destination.target)
         warnings += lock.warnings
         # A routine copy has not failed: its result tells the manager or the backup run.
         error = None if request.routine else _find_failed_guarantee(outcomes, lock.error)
+        is_partial = error is not None
     warnings += _describe_gap(destination, too_old, planned.copies)
     hold_warnings = tuple(_describe_destination_holds(destination, copies, planned.sources))
     of_pins = (warning for outcome in outcomes for warning in outcome.unexempted.repetitions)
+    # A copy that failed for another reason would tell of them in no other way.
+    failed_guarantees = (*lock.repetitions, *of_pins) if request.routine or is_partial else ()
     return CopyOutcome(
         location=destination.location,
         routes=outcomes,
         error=error,
         warnings=(*dict.fromkeys(warnings), *hold_warnings),
-        repetitions=_find_repetitions(request, planned, (*hold_warnings, *lock.repetitions, *of_pins)),
+        repetitions=_find_repetitions(request, planned, hold_warnings, failed_guarantees),
         too_old=len({plain_key(backup.key) for backup in too_old}),
         sources=tuple(source.selected.target.location for source in planned.sources),
         holds=_find_holds(destination, copies),
@@ -189,13 +193,17 @@ def _hand_over_restores(request: CopyRequest, planned: CopyPlan, context: RunCon
         context.reporter.report(f"cannot copy the restore records into the primary target: {error.why}")
 
 
-def _find_repetitions(request: CopyRequest, planned: CopyPlan, observed: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the warnings that would repeat a finding. The command `copy` has no findings but its failure.
+def _find_repetitions(
+    request: CopyRequest, planned: CopyPlan, holds: tuple[str, ...], failed_guarantees: tuple[str, ...]
+) -> tuple[str, ...]:
+    """Return the warnings that would repeat a finding.
 
-    `observed` are the warnings about the destination's holds, lock and pins.
+    The command `copy` has no findings but its failure, which the `failed_guarantees` about a lock or a pin
+    cause. `holds` are the warnings about the destination's marks.
     """
     if not request.routine:
-        return ()
+        return failed_guarantees
+    observed = (*holds, *failed_guarantees)
     plain_copies = describe_plain_copies(request.destination)
     # If the source has stopped encrypting, too, its backup has raised `EncryptionStopped`.
     if plain_copies in planned.warnings and first_plain_after_encryption(planned.sources[0].backups):
