@@ -38,10 +38,13 @@ class Hook(HttpServer):
         self._stopped.set()
         super().stop()
 
+    def findings(self):
+        """Return the findings in the accepted messages."""
+        return [each for request in self.accepted for each in json.loads(request.body)["data"]["findings"]]
+
     def notifications(self):
-        """Return the state, code and cluster of each finding in the accepted messages."""
-        found = (each for request in self.accepted for each in json.loads(request.body)["data"]["findings"])
-        return [(each["state"], each["code"], each["cluster"]) for each in found]
+        """Return the state, code and cluster of each of those findings."""
+        return [(each["state"], each["code"], each["cluster"]) for each in self.findings()]
 
 
 class Mailbox(Running):

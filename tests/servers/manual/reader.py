@@ -9,6 +9,9 @@ from tests.harness.running import Running
 from tests.servers.manual.output import alarms
 from tests.servers.program import NOWHERE
 
+#: The manual says that the first backup after a restore warns of it.
+ANNOUNCEMENT = re.compile(r"the cluster was restored at \S+ \S+")
+
 
 class Reader(Running):
     """A reader who continues after a fault, so that one run finds all faults.
@@ -26,6 +29,8 @@ class Reader(Running):
         self.answers = {f"Unseal key {number} of": key for number, key in enumerate(site.unseal_keys, 1)}
         self.answers |= {"? (yes/no)": "yes", "(backup) $ ": "exit"}
         self.faults = []
+        #: The restores that the webhook has heard of.
+        self.announced = set()
         #: The printed commands that were pasted.
         self.followed = []
 
@@ -49,10 +54,14 @@ class Reader(Running):
         print(f"===== {place}")
 
     def read_notifications(self):
-        """Record each new notification at the webhook as a fault."""
-        news = self.site.hook.notifications()[self._notified :]
+        """Record each new notification at the webhook as a fault, except the first about each restore."""
+        news = self.site.hook.findings()[self._notified :]
         self._notified += len(news)
-        self.note(*(f"notification: {' '.join(each)}" for each in news))
+        for finding in news:
+            restores = set(ANNOUNCEMENT.findall(finding["message"]))
+            if finding["code"] != "ClusterRestored" or restores & self.announced:
+                self.note(f"notification: {finding['state']} {finding['code']} {finding['cluster']}")
+            self.announced |= restores
 
     def note(self, *faults):
         """Record faults, that is, differences from what the manual says."""
@@ -67,7 +76,8 @@ class Reader(Running):
         self._leak_checker.saw(self._place, done.printed)
         if done.failed:
             self.note(f"failed with {done.failed}: {command}")
-        self.note(*alarms(done.printed, shown))
+        unexpected = (line for line in alarms(done.printed, shown) if "ClusterRestored" not in line)
+        self.note(*(line for line in unexpected if not ANNOUNCEMENT.search(line)))
         return done.printed
 
     def export(self, **variables):

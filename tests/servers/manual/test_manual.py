@@ -28,6 +28,7 @@ def test_the_manuals_steps_succeed_without_unexpected_warnings_or_notifications(
     report = look_at_the_end(reader)
 
     assert not reader.faults, "\n".join(reader.faults)
+    assert 0 < len(reader.announced) <= len(report["restores"])
     totals, good = report["totals"], tuple(each["key"] for each in report["backups"] if each["good"])
     assert totals["failed"] == 0
     assert min(totals["verified"], totals["opened"], totals["drilled"]) > 0

@@ -40,8 +40,7 @@ def back_up(site, hook=None):
 
 
 def announcements(hook):
-    findings = (each for request in hook.accepted for each in json.loads(request.body)["data"]["findings"])
-    return [each["message"] for each in findings if each["code"] == "ClusterRestored"]
+    return [each["message"] for each in hook.findings() if each["code"] == "ClusterRestored"]
 
 
 def listed(site):
