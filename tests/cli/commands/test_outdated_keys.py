@@ -91,8 +91,10 @@ def test_an_id_or_both_keys_select_a_backup(command, world, keys):
 
 
 @pytest.mark.usefixtures("server", "targets")
-def test_before_selects_the_older_backup_with_one_warning(command, world, keys):
-    answer = command("restore", "--before", "2021-01-01", "--dry-run", *trust(world, "old"))
+def test_before_selects_the_older_backup_only_within_two_days_of_it(command, world, keys):
+    refused = command("restore", "--before", "2021-01-01", "--dry-run", *trust(world, "old"))
+    assert (refused.code, "BackupNotTrusted" in refused.error_line) == (6, True)
+    answer = command("restore", "--before", "2020-11-03", "--dry-run", *trust(world, "old"))
     shown = answer.out + answer.err
     assert (f"verifying {world.target.as_uri()}/{keys[0]}" in shown, shown.count("skipped:")) == (True, 1)
 

@@ -241,7 +241,10 @@ def test_list_filters_by_time_class_state_and_limit_and_counts_only_the_matches(
     keys = {day: world.add(day, proven=day != 3) for day in range(4)}
     answer = command("list", *options)
     assert [row.split()[-1] for row in answer.out.splitlines()[1:]] == [keys[day] for day in days]
-    assert answer.err.startswith(f"{len(days) or 'no'} backup")
+    lines = answer.err.splitlines()
+    if options == ["--latest"]:
+        assert lines.pop(0).startswith(f"warning: {keys[3]} is newer")
+    assert lines[0].startswith(f"{len(days) or 'no'} backup")
 
 
 def test_verify_all_with_until_verifies_only_the_backups_up_to_that_date(

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from bao_backup.core import shell
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.latest import Candidate, choose_latest
@@ -65,7 +66,7 @@ def find_latest(
                 raise
             return Candidate(backup, None)
         except (VerificationError, ObjectNotFoundError) as error:
-            tip = "" if trusted else "; give its ID to select it"
+            tip = "" if trusted else f"; --key {shell.quote(backup.key)} restores it"
             warn(f"{backup.key} is newer, but was skipped: {error.why}{tip}")
             invalid.append(error.detached())
             return None
