@@ -377,10 +377,7 @@ def test_the_target_url_suggested_for_backups_below_a_prefix_works_as_printed(
 def test_latest_skips_a_newer_pre_restore_backup_unless_its_class_is_requested(
     command: Command, world: World
 ) -> None:
-    keys = [world.add(day) for day in range(2)]
-    for name in both(keys[1]):
-        file = world.target / name
-        file.rename(file.with_name(f"pre-restore-{file.name}"))
+    keys = [world.add(0), world.add(1, kind="pre-restore")]
     assert command("show", "latest").out.splitlines()[0].endswith(keys[0])
     assert command("list", "--latest").out.splitlines()[1].endswith(keys[0])
     assert "pre-restore-" in command("list", "--latest", "--class", "pre-restore").out
