@@ -15,11 +15,13 @@ from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 from tests.harness import client
+from tests.harness.proxies.calls import Call
+from tests.harness.proxies.http_proxy import FaultyProxy
 from tests.harness.storage.minio import ROOT
 from tests.harness.storage.s3 import signature
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
-from bao_backup.core.catalog.names import backup_key, receipt_key
+from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX, backup_key, parse_key, receipt_key
 from bao_backup.core.catalog.receipt import ClusterIdentity, Receipt, Verification, encode_receipt
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bench.comparison import at_least, most_memory, timed
@@ -63,6 +65,7 @@ def catalogue(stage: Stage, plan: Plan) -> Section:
     bucket.fill("ours", range(plan.listed // 2))
     bucket.save_older_half()
     bucket.fill("ours", range(plan.listed // 2, plan.listed))
+    bucket.check_not_moved()
     listed = [bucket.list_all(number) for number in range(plan.runs)]
     stage.say("pruning")
     pruned = [bucket.prune_half(number) for number in range(plan.long_runs)]
@@ -90,6 +93,13 @@ class Catalogue:
     @property
     def _target(self) -> Bucket:
         return self.stage.target
+
+    def check_not_moved(self) -> None:
+        """Raise ContenderError if `list` reads receipts, as it does in a bucket that was moved."""
+        with FaultyProxy(self._target.url, self.stage.authority) as proxy:
+            self.stage.run(ours_on(dataclasses.replace(self._target, url=proxy.url), "list", prefix="ours"))
+        if reads := proxy.count(Call.GET):
+            raise ContenderError(f"the bucket looks moved: list read {reads} objects")
 
     def list_all(self, number: int) -> Pair:
         """Measure one round in which both contenders list the same objects."""
@@ -141,12 +151,15 @@ class Catalogue:
         return sum("/history/" not in key for key in keys)
 
     def _put(self, contents: Mapping[str, bytes]) -> None:
-        """Upload the objects with one request, as a tar archive that MinIO unpacks."""
+        """Upload the objects with one request, as a tar archive that MinIO unpacks.
+
+        MinIO takes each object's time from the archive, so the backups look as if stored at their slots.
+        """
         packed = io.BytesIO()
         with tarfile.open(fileobj=packed, mode="w") as archive:
             for key, body in contents.items():
                 entry = tarfile.TarInfo(key)
-                entry.size = len(body)
+                entry.size, entry.mtime = len(body), _slot_of(key).timestamp()
                 archive.addfile(entry, io.BytesIO(body))
         body, url = packed.getvalue(), self._target.minio.url
         path, context = f"/{self._target.bucket}/packed.tar", self._target.minio.root.context
@@ -167,6 +180,15 @@ class Catalogue:
         }
         words = (self.stage.rclone, command, *flags[command], self._target.path(prefix))
         return Contender((words,), self._target.variables)
+
+
+def _slot_of(key: str) -> datetime:
+    """Return the time in the key of a backup, or of its receipt or signature."""
+    backup = key.partition(SNAPSHOT_SUFFIX)[0] + SNAPSHOT_SUFFIX
+    name = parse_key(backup, backup.rpartition("/")[0])
+    if name is None:
+        raise ValueError(f"{key} belongs to no backup")
+    return name.taken
 
 
 def _link(source: str, to: str) -> None:
