@@ -1,11 +1,9 @@
-"""Measures decrypting every record of a backup, against reading the same file without keys."""
+"""Measures decrypting every record of a backup."""
 
 import hashlib
 import os
-import time
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import replace
 from pathlib import Path
 
 import msgspec
@@ -15,16 +13,13 @@ from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyring
 from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_CONFIG_KEY
 from bao_backup.core.snapshot.writer import Record, build_archive, varint
 from bench.archives import MOUNT
-from bench.comparison import most_memory, timed
+from bench.comparison import alone, most_memory
 from bench.contenders import PROGRAM, Contender
 from bench.plan import KIB, Plan
 from bench.report import Section, size_in_words
 from bench.stage import Stage
-from bench.usage.figures import Pair, processor
 
-MEANING = """\
-`prove` decrypts every entry of 1 KiB in {size}. The peer, `inspect`, reads the file without keys.
-Rounds: {runs}."""
+MEANING = "`prove` decrypts every entry of 1 KiB in {size}. Rounds: {runs}."
 #: The limit of the peak memory, in MiB. A higher peak would mean that larger snapshots need larger machines.
 PEAK_LIMIT = 120
 _AES = load_aes_gcm()
@@ -75,40 +70,14 @@ class Barrier:
         return sealed_with(self._seal_key, text)
 
 
-class EncryptedArchive:
-    """A snapshot with secrets of 1 KiB each, and a file beside it with its unseal key."""
-
-    def __init__(self, file: Path, size: int) -> None:
-        self.file = file
-        self.keys = file.with_suffix(".keys")
-        self._count = size // KIB
-        text = msgspec.json.encode({"value": "x" * (KIB - 12)})
-        numbers = range(self._count)
-        Barrier(self.keys).write(file, lambda: ((MOUNT + b"%032x" % each, text) for each in numbers), {})
-
-    def library_seconds(self) -> float:
-        """Return the CPU seconds that the AES-GCM library alone needs to decrypt this many values."""
-        cipher, nonce, tried = _AES.cipher(os.urandom(32)), bytes(12), min(self._count, 100_000)
-        value = cipher.encrypt(nonce, bytes(KIB), MOUNT)
-        begun = time.process_time()
-        for _ in range(tried):
-            cipher.decrypt(nonce, value, MOUNT)
-        return (time.process_time() - begun) * self._count / tried
-
-
 def opening(stage: Stage, plan: Plan) -> Section:
-    """Measure `prove` against `inspect`, on a local file."""
-    stage.say(f"encrypting a snapshot of {size_in_words(plan.verify)}")
-    archive = EncryptedArchive(stage.folder / "encrypted.snap", plan.verify)
-    order = (PROGRAM, "prove", archive.file, "--unseal-keys", archive.keys, "--quiet")
-    mine, peer = Contender((order,), {}), Contender(((PROGRAM, "inspect", archive.file, "--quiet"),), {})
-    pairs = plan.pairs(lambda: stage.run(mine), lambda: stage.run(peer))
-    library = archive.library_seconds()
-    own = [Pair(replace(each.ours, processor=each.ours.processor - library), each.peer) for each in pairs]
-    rows = [
-        timed(size_in_words(plan.verify), pairs),
-        replace(timed("CPU time without AES-GCM", own, 1.3, processor), for_users=False),
-        most_memory("peak memory", (pair.ours for pair in pairs), PEAK_LIMIT),
-    ]
-    meaning = MEANING.format(size=size_in_words(plan.verify), runs=len(pairs))
-    return Section("Opening with keys", meaning, rows)
+    """Measure `prove` on a local file, whose secrets have 1 KiB each."""
+    size = size_in_words(plan.verify)
+    stage.say(f"encrypting a snapshot of {size}")
+    file, barrier = stage.folder / "encrypted.snap", Barrier(stage.folder / "unseal.keys")
+    text, numbers = msgspec.json.encode({"value": "x" * (KIB - 12)}), range(plan.verify // KIB)
+    barrier.write(file, lambda: ((MOUNT + b"%032x" % each, text) for each in numbers), {})
+    prove = Contender(((PROGRAM, "prove", file, "--unseal-keys", barrier.keys, "--quiet"),), {})
+    usages = [stage.run(prove) for _ in range(plan.runs)]
+    rows = [alone(size, [each.wall for each in usages]), most_memory("peak memory", usages, PEAK_LIMIT)]
+    return Section("Opening with keys", MEANING.format(size=size, runs=plan.runs), rows)

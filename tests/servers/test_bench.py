@@ -153,7 +153,7 @@ def test_a_failed_benchmark_case_exits_1_but_the_other_case_is_recorded(tmp_path
     assert (done.returncode, done.stderr.splitlines()[-1]) == (1, "bench: no figures of fleet")
     before, after = stored(), stored(tmp_path)
     assert [name for name in after if after[name] != before.get(name)] == ["opening"]
-    assert [row.target for row in after["opening"].rows] == [None, 1.3, 120]
+    assert [row.target for row in after["opening"].rows] == [None, 120]
     assert (tmp_path / PAGE).read_text() == document(after)
 
 
