@@ -47,6 +47,11 @@ class Contender:
     #: What each program must end with.
     exit_code: int = 0
 
+    @property
+    def name(self) -> str:
+        """The name of the last program, for error messages."""
+        return Path(self.commands[-1][0]).name
+
 
 def ours(
     source: Source,
@@ -96,9 +101,15 @@ def own_command(server: RaftCluster, verb: str, snapshot: Path, *flags: str) -> 
     return Contender(((server.binary, "operator", "raft", "snapshot", verb, *flags, snapshot),), variables)
 
 
-def curl_to_rclone(source: Source, header: Path, bucket: Bucket, key: str, rclone: Path) -> Contender:
-    """Return `curl | rclone rcat`, the typical shell script, which does not verify what it stores."""
-    upload = (rclone, "rcat", *bucket.flags, bucket.path(key))
+def curl_to_rclone(
+    source: Source, header: Path, bucket: Bucket, key: str, rclone: Path, *, same_parts: bool = True
+) -> Contender:
+    """Return `curl | rclone rcat`, the typical shell script, which does not verify what it stores.
+
+    With `same_parts`, rclone uploads with bao-backup's part size and concurrency, and otherwise with its own.
+    """
+    parts = bucket.part_flags if same_parts else ()
+    upload = (rclone, "rcat", *parts, "--s3-no-check-bucket", bucket.path(key))
     return Contender((curl(source, header), upload), bucket.variables)
 
 

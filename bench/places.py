@@ -48,7 +48,7 @@ class Place(Protocol):
 
 @dataclass(frozen=True)
 class Bucket:
-    """A MinIO bucket over TLS. `flags`, `path` and `variables` configure rclone without a config file."""
+    """A MinIO bucket over TLS. `part_flags`, `path` and `variables` configure rclone without a file."""
 
     minio: Minio
     bucket: str
@@ -70,9 +70,8 @@ class Bucket:
         return keys | {"AWS_CA_BUNDLE": str(self.minio.ca_file)}
 
     @property
-    def flags(self) -> tuple[str, ...]:
-        size, count = ("--s3-chunk-size", f"{PART}M"), ("--s3-upload-concurrency", f"{AT_ONCE}")
-        return (*size, *count, "--s3-no-check-bucket")
+    def part_flags(self) -> tuple[str, ...]:
+        return "--s3-chunk-size", f"{PART}M", "--s3-upload-concurrency", f"{AT_ONCE}"
 
     def path(self, key: str) -> str:
         return f":s3:{self.bucket}/{key}"

@@ -79,13 +79,17 @@ class Stage:
         return measure(contender.commands, variables, self.log, errors, exit_code=contender.exit_code)
 
     def back_up(self, source: Source, size: int, place: Place) -> Usage:
-        """Measure one backup by bao-backup, and delete it.
+        """Measure one backup by bao-backup, as `store` does."""
+        return self.store(ours(source, place, KEY), size, place)
+
+    def store(self, contender: Contender, size: int, place: Place) -> Usage:
+        """Measure a contender that stores a backup at `KEY`, and delete the backup.
 
         Raises ContenderError unless it had `size` bytes.
         """
-        usage = self.run(ours(source, place, KEY))
+        usage = self.run(contender)
         if (there := place.sizes()).get(KEY) != size:
-            raise ContenderError(f"bao-backup stored {there}, not {size} bytes")
+            raise ContenderError(f"{contender.name} stored {there}, not {size} bytes")
         place.empty()
         return usage
 

@@ -38,7 +38,7 @@ def encrypted(outer: Stage, plan: Plan) -> Section:
             stage.run(Contender(decrypt, bucket.variables))
             with file.open("rb") as read:
                 size = read.seek(-4, 2) + 4
-                check_whole(str(contender.commands[-1][0]), size, read.read(), load.size)
+                check_whole(contender.name, size, read.read(), load.size)
             file.unlink()
             bucket.empty()
             return usage

@@ -54,13 +54,6 @@ def one_round(stage: Stage, server: RaftCluster, source: Source, data: int, numb
     Raises ContenderError unless each one got a complete snapshot, with at least `data` bytes of entries.
     """
     header, folder, bucket = token_header(stage, server), Folder(stage.folder / "backups"), stage.target
-
-    def stored(contender: Contender, place: Bucket | Folder) -> Usage:
-        usage = stage.run(contender)
-        check_whole(str(contender.commands[-1][0]), place.sizes().get(KEY, 0), place.end_of(KEY), data)
-        place.empty()
-        return usage
-
     steps: dict[str, float] = {}
 
     def saved() -> Usage:
@@ -78,11 +71,19 @@ def one_round(stage: Stage, server: RaftCluster, source: Source, data: int, numb
     used = in_turn(
         number,
         saved,
-        partial(stored, ours(source, folder, KEY), folder),
-        partial(stored, curl_to_rclone(source, header, bucket, KEY, stage.rclone), bucket),
-        partial(stored, ours(source, bucket, KEY), bucket),
+        partial(store_whole, stage, ours(source, folder, KEY), folder, data),
+        partial(store_whole, stage, curl_to_rclone(source, header, bucket, KEY, stage.rclone), bucket, data),
+        partial(store_whole, stage, ours(source, bucket, KEY), bucket, data),
     )
     return Round(*used, empty=_empty(stage), steps={"receiving": received.processor, **steps})
+
+
+def store_whole(stage: Stage, contender: Contender, place: Bucket | Folder, data: int) -> Usage:
+    """Measure a contender that stores a backup at `KEY`, check it with `check_whole`, and delete it."""
+    usage = stage.run(contender)
+    check_whole(contender.name, place.sizes().get(KEY, 0), place.end_of(KEY), data)
+    place.empty()
+    return usage
 
 
 def receive(stage: Stage, server: RaftCluster, source: Source, data: int) -> Usage:
