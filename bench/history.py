@@ -24,14 +24,13 @@ from bench.catalogue import Catalogue, hourly_receipt
 from bench.comparison import counted, most_memory, timed
 from bench.contenders import CLUSTER, Contender, ours_on
 from bench.copies import create_signing_key, signature_of
+from bench.link import LATENCY
 from bench.opening import Barrier
 from bench.plan import KIB, Plan
 from bench.report import Section
 from bench.stage import Stage
 from bench.usage.figures import ContenderError, Usage
 
-#: The seconds by which a proxy delays each request.
-LATENCY = 0.05
 #: The number of secrets of 1 KiB in a backup.
 SECRETS = 30
 MEANING = """\

@@ -69,10 +69,12 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     #: The size of a snapshot that fills a run's buffers, and of a much larger one.
     memory: tuple[int, int]
     starts: int
-    #: The size of the snapshots that are verified and opened.
+    #: The size of the snapshots that are verified, opened, and sent over a limited link.
     verify: int
     #: The number of backups that `secrets history` searches, and that the first `copy` copies.
     searched: int
+    #: The number of backups of a few MiB that the first `copy` copies.
+    copied: int
     operator: Scale
     #: The size of the fleet whose health is checked.
     clusters: int
@@ -106,6 +108,7 @@ FULL = Plan(
     starts=15,
     verify=512 * MIB,
     searched=720,
+    copied=80,
     operator=Scale(clusters=10_000, due=1_000, rest=30, run=30, restarts=3),
     clusters=10_000,
     recovered=10_000,
@@ -125,6 +128,7 @@ QUICK = Plan(
     starts=1,
     verify=4 * MIB,
     searched=24,
+    copied=3,
     operator=Scale(clusters=60, due=20, rest=2, run=1),
     clusters=120,
     recovered=100,

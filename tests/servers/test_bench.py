@@ -96,7 +96,7 @@ def test_the_history_benchmark_runs_and_counts_about_three_requests_for_each_bac
 
 def test_the_first_copy_benchmark_runs_and_reports_its_performance_targets(tmp_path: Path) -> None:
     """The case itself checks that each contender has copied every object."""
-    assert targets(measured(tmp_path, "first copy")["first-copy"]) == [1.0, 1.0, 100]
+    assert targets(measured(tmp_path, "first copy")["first-copy"]) == [1.0, 1.0, 100, 2.0, 200]
 
 
 def test_benchmarks_with_a_replayed_snapshot_run_with_bounded_peak_memory(tmp_path: Path) -> None:
