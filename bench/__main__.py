@@ -35,7 +35,7 @@ ENOUGH = 5
 #: The options that change the plan, with their help.
 SIZES = {
     "runs": f"rounds of each comparison ({FULL.runs}; {FULL.long_runs} of long ones)",
-    "times": "so many times the data in the cases backup, restore, disaster, verify and opening (1)",
+    "times": "so many times the data in the cases backup, restore, disaster, verify, link and opening (1)",
     "clusters": f"of the cases operator and fleet ({FULL.clusters:,})",
     "due": "how many of the operator's clusters are due at once (1 of 10)",
     "rest": f"seconds that the operator is watched at rest ({FULL.operator.rest:g})",

@@ -3,12 +3,14 @@
 from collections.abc import Callable
 
 from bench.backup.encrypted import encrypted
+from bench.backup.small import small_backup
 from bench.backup.speed import backup, other_servers
 from bench.catalogue import catalogue
 from bench.copies import copies
 from bench.first_copy import first_copy
 from bench.fleet import fleet
 from bench.history import history
+from bench.limited_link import limited_link
 from bench.lost_ca import lost_ca
 from bench.lost_cluster import lost_cluster
 from bench.opening import opening
@@ -25,9 +27,10 @@ from bench.targets import targets
 from bench.verifying import verify
 
 #: The cases whose summaries open the page.
-HEADLINE = ("backup", "memory", "identities", "start")
+HEADLINE = ("backup", "small", "memory", "identities", "start")
 CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "backup": backup,
+    "small": small_backup,
     "encrypted": encrypted,
     "targets": targets,
     "copies": copies,
@@ -41,6 +44,7 @@ CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "catalogue": catalogue,
     "operator": lambda stage, plan: operator(stage.folder, plan.operator, stage.say),
     "verify": verify,
+    "link": limited_link,
     "opening": opening,
     "history": history,
     "fleet": fleet,

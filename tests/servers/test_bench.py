@@ -2,20 +2,27 @@
 
 import gzip
 import json
+import os
 import shutil
+import socket
 import subprocess
 import sys
+import time
+from collections.abc import Iterable
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
 import pytest
 from bench.__main__ import FIGURES, PAGE, stored
 from bench.backup.rounds import check_whole
+from bench.backup.small import is_clearly_slower
 from bench.backup.speed import has_sha_extensions
 from bench.cases import CASES
 from bench.comparison import timed
 from bench.document import document, verdict
-from bench.plan import in_turn
+from bench.link import LATENCY, link
+from bench.plan import MIB, in_turn
 from bench.report import Conditions, Row, Section
 from bench.usage.figures import ContenderError, Pair, Usage
 
@@ -24,12 +31,13 @@ pytestmark = [pytest.mark.servers, pytest.mark.repeat]
 TREE = Path(__file__).resolve().parents[2]
 #: The benchmark cases of each test. A single test for all could time out on a busy machine.
 GROUPS = {
-    "real": ("backup", "encrypted", "servers", "restore"),
+    "real": ("backup", "small", "encrypted", "servers", "restore"),
     "replayed": ("catalogue", "memory", "identities", "start", "verify"),
     "files": ("fleet", "recover", "pki", "revoked"),
     "disaster": ("disaster",),
     "history": ("history",),
     "first copy": ("first-copy",),
+    "link": ("link",),
     "operator": ("operator",),
     "targets": ("targets", "copies"),
     "beside a failure": ("opening",),
@@ -70,10 +78,16 @@ def targets(section: dict[str, Any]) -> list[float | None]:
     return [row["target"] for row in section["rows"].values()]
 
 
+def timed_pairs(times: Iterable[tuple[float, float]]) -> list[Pair]:
+    """Return rounds with these wall times of bao-backup and its peer."""
+    return [Pair(Usage(0, mine, 0, 0), Usage(0, peer, 0, 0)) for mine, peer in times]
+
+
 def test_benchmarks_on_real_servers_run_and_report_their_performance_targets(tmp_path: Path) -> None:
     """The cases themselves check that each contender stored a whole snapshot and restored the data."""
     found = measured(tmp_path, "real")
     assert targets(found["backup"]) == [1.1, None, None, None, 1.25, 100]
+    assert found["small"]["rows"]["5 MiB into S3"]["ours"] in found["small"]["summary"]
     assert targets(found["encrypted"]) == [1.0, None, 110]
     with_sha = ["Vault, 2 MiB, 1 KiB"] if has_sha_extensions() else []
     shown = [what for what, row in found["servers"]["rows"].items() if row["for_users"]]
@@ -97,6 +111,43 @@ def test_the_history_benchmark_runs_and_counts_about_three_requests_for_each_bac
 def test_the_first_copy_benchmark_runs_and_reports_its_performance_targets(tmp_path: Path) -> None:
     """The case itself checks that each contender has copied every object."""
     assert targets(measured(tmp_path, "first copy")["first-copy"]) == [1.0, 1.0, 100, 2.0, 200]
+
+
+def test_the_limited_link_benchmark_runs_and_reports_its_performance_targets(tmp_path: Path) -> None:
+    """The case itself checks the size of what each contender has stored or downloaded."""
+    assert targets(measured(tmp_path, "link")["link"]) == [0.3, 1.05, None, 100, 100]
+
+
+def test_the_benchmarks_link_delays_each_request_and_limits_both_directions() -> None:
+    """Only the least time is checked, because a busy machine may take longer."""
+    message, rate, requests = os.urandom(MIB), 20 * MIB, 2
+
+    def echo(listener: socket.socket) -> None:
+        with listener.accept()[0] as connection:
+            while received := connection.recv(len(message), socket.MSG_WAITALL):
+                connection.sendall(received)
+
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
+        listener.settimeout(60)
+        echoing = pool.submit(echo, listener)
+        with (
+            link(listener.getsockname()[1], rate) as port,
+            socket.create_connection(("127.0.0.1", port)) as client,
+        ):
+            for _ in range(requests):
+                begun = time.monotonic()
+                client.sendall(message)
+                assert client.recv(len(message), socket.MSG_WAITALL) == message
+                assert time.monotonic() - begun >= LATENCY + 2 * len(message) / rate
+        echoing.result()
+
+
+@pytest.mark.parametrize(("slowest_peer", "slower"), [(1.9, True), (2.1, False)])
+def test_a_small_backup_is_called_slower_only_if_the_ranges_do_not_overlap(
+    slowest_peer: float, slower: bool
+) -> None:
+    times = [(2, 1), (3, slowest_peer)]
+    assert is_clearly_slower(timed_pairs(times)) is slower
 
 
 def test_benchmarks_with_a_replayed_snapshot_run_with_bounded_peak_memory(tmp_path: Path) -> None:
@@ -183,7 +234,7 @@ def test_benchmark_contenders_alternate_between_rounds_and_results_keep_their_or
 def test_a_benchmark_rows_ratio_is_the_ratio_of_the_two_medians_that_it_shows() -> None:
     """The median of the per-round ratios would be 0.9 here, not 1.2."""
     times = [(6, 3), (4.5, 5), (9, 10)]
-    row = timed("", [Pair(Usage(0, mine, 0, 0), Usage(0, peer, 0, 0)) for mine, peer in times])
+    row = timed("", timed_pairs(times))
     assert (row.ours, row.peer, row.value) == ("6.00 s (4.50 to 9.00)", "5.00 s (3.00 to 10.00)", 1.2)
 
 
