@@ -404,7 +404,7 @@ def _delete_batch(
 ) -> None:
     """Delete backups from one target, and add them to `outcome`.
 
-    The target is listed again, since the user may have taken long to confirm.
+    The target is listed again, for new pins and holds: the user may have taken long to confirm.
     """
     context.cancellation.raise_if_cancelled()
     target = batch[0].target

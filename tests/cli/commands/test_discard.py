@@ -18,6 +18,7 @@ from tests.fakes.store import Fault, FaultyStore
 from tests.harness.age import key_pair
 
 from bao_backup.adapters.storage import open_store
+from bao_backup.adapters.storage.file.store import FolderStore
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.attestations.predicates import DamagedBackup
 from bao_backup.core.attestations.statement import AttestationKind, encode_attestation
@@ -280,6 +281,25 @@ def test_discard_by_filter_deletes_more_than_one_batch_and_fails_for_a_pinned_ba
     until = f"{FIRST + (BATCH_SIZE - 99) * DAY:%Y-%m-%d}"
     assert command("discard", "--good", "--until", until, "--yes").code == 1
     assert world.files() == both(pinned, newest) | {pin_key(pinned, LATER)}
+
+
+def test_discard_lists_once_for_each_batch_and_sees_a_pin_that_arrived_before_it(command, world, monkeypatch):
+    *_, pinned, newest = (world.add(day - 100) for day in range(BATCH_SIZE + 3))
+    listings = []
+    list_folder = FolderStore.list
+
+    def list_and_pin(store, prefix, **options):
+        if prefix == "default/prod":
+            listings.append(prefix)
+            if len(world.files()) < 10:  # the first batch is gone
+                (world.target / pin_key(pinned, LATER)).write_text("{}")
+        return list_folder(store, prefix, **options)
+
+    monkeypatch.setattr(FolderStore, "list", list_and_pin)
+    until = f"{FIRST + (BATCH_SIZE - 99) * DAY:%Y-%m-%d}"
+    assert "is pinned" in command("discard", "--good", "--until", until, "--yes").error_line
+    assert world.files() == both(pinned, newest) | {pin_key(pinned, LATER)}
+    assert len(listings) < 10
 
 
 @pytest.fixture

@@ -89,25 +89,6 @@ def test_a_lock_in_the_receipt_stops_discard_until_the_second_at_which_it_expire
     check_not_held(site.store, backup, (), receipt, now)
 
 
-def test_a_backup_pinned_after_the_last_listing_is_not_discarded(site):
-    backups = site.catalogue()
-    site.store.create(pin_key(EARLIER, FOREVER), b"{}")
-    before = site.visible()
-    with pytest.raises(ObjectChangedError):
-        discard_earlier(site, backups=backups)
-    assert site.visible() == before
-
-
-def test_a_lost_backup_pinned_after_the_last_listing_keeps_its_receipt(site):
-    site.store.delete(EARLIER)
-    backups = site.catalogue()
-    site.store.create(pin_key(EARLIER, FOREVER), b"{}")
-    before = site.visible()
-    with pytest.raises(ObjectChangedError):
-        discard_earlier(site, backups=backups)
-    assert site.visible() == before
-
-
 def test_a_backup_that_the_last_listing_lacks_is_not_discarded(site):
     """Without the listing, its holds are unknown."""
     before = site.visible()

@@ -31,7 +31,6 @@ from bao_backup.flows.attestations.history import collect_history_entry, write_h
 from bao_backup.flows.retention.holds import describe_pins
 from bao_backup.flows.retention.pins import delete_mark
 from bao_backup.flows.retention.plan import check_deleted
-from bao_backup.flows.retention.prune import find_pinned
 from bao_backup.flows.storage.read import Readable, head_if_exists
 from bao_backup.ports import Store
 
@@ -103,8 +102,6 @@ def discard(  # noqa: PLR0913 - what the caller has read already
     if backup is None or head_if_exists(store, key) != checked:
         raise ObjectChangedError(doing, "the backup was replaced or deleted after it was checked")
     check_not_held(store, backup, backups, receipt, predicate.time)
-    if find_pinned(store, [key], predicate.time):
-        raise ObjectChangedError(doing, "the backup was just pinned")
     entry, errors = collect_history_entry(store, backup)
     if errors:
         raise errors[0]
