@@ -31,7 +31,6 @@ from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedEr
 from bao_backup.core.formatting import format_count
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.server.nodes import Leader
-from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.flows.backup.backup_object import BackupObject, confirm_listed
@@ -39,7 +38,7 @@ from bao_backup.flows.leader import LeaderRetryPolicy, diagnose_truncation, wait
 from bao_backup.flows.retention.continuity import InventoryWatch
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.long_wait import report_long_wait
-from bao_backup.flows.transfer.chunk_queue import BackgroundDigest
+from bao_backup.flows.transfer.chunk_queue import threaded_reader
 from bao_backup.flows.transfer.pipeline import ABORT_GRACE_SECONDS, Throttle, VerifiedStream, create_throttle
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.ports import Bao, Detail, Store
@@ -281,8 +280,7 @@ class BackupFlow:
 
     def _verified_chunks(self, stream: CheckedSnapshot) -> VerifiedStream:
         """Yield the stream's chunks, each checked by the archive reader, then the verified contents."""
-        with closing(BackgroundDigest()) as digest:
-            reader = ArchiveReader(digest=digest)
+        with threaded_reader() as reader:
             for chunk in stream:
                 self._context.cancellation.raise_if_cancelled()
                 if stream.dropped and not reader.size:

@@ -36,7 +36,6 @@ from bao_backup.core.restore.compatibility import check_expected_backup
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.snapshot.blocks import BLOCK_SIZE, BlockSplitter
 from bao_backup.core.snapshot.contents import Contents
-from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 from bao_backup.flows.attestations.signatures import require_signed_receipt
@@ -58,7 +57,7 @@ from bao_backup.flows.storage.long_wait import report_long_wait
 from bao_backup.flows.storage.read import Readable, needs_identity, read_receipt, snapshot_chunks
 from bao_backup.flows.targets.failover import BackupCopy, FailoverCopies, read_with_failover
 from bao_backup.flows.verify.damage import read_damage_mark
-from bao_backup.flows.verify.reader import read_chunks, read_contents
+from bao_backup.flows.verify.reader import read_contents
 from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource, find_receipt
 
 #: How many receipts are read at most to find a backup of the server's own cluster.
@@ -296,16 +295,17 @@ class BackupSource:
         source = self._open()
         self._context.reporter.report(f"verifying {self._location(source.stored.key)}")
         blocks = BlockSplitter(self._block_size)
-        reader = ArchiveReader()
-        self._block_digests = [
-            block.digest for chunk in read_chunks(source, reader) for block in blocks.feed(chunk)
-        ]
+        digests: list[bytes] = []
+        contents = read_contents(
+            source, lambda chunk: digests.extend(block.digest for block in blocks.feed(chunk))
+        )
+        self._block_digests = digests
         self._verified = source
         if source.receipt is not None and self._settings.choice.key:  # only a key selects a damaged backup
             self._warn_if_marked_damaged(source)
             if source.receipt.moved:
                 self._warnings.append(f"the backup was moved here from {source.receipt.moved_from}")
-        return source, reader.finish()
+        return source, contents
 
     def _warn_if_marked_damaged(self, source: SnapshotSource) -> None:
         """Add a warning if the backup is marked as damaged.

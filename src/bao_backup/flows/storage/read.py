@@ -23,6 +23,7 @@ from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.age import AGE_MAGIC, StreamMeter, decrypt
+from bao_backup.flows.transfer.chunk_queue import threaded_reader
 
 #: The maximum number of requests in flight.
 CONCURRENCY = 8
@@ -122,10 +123,10 @@ def read_contents_once(store: Readable, stored: Stored, context: RunContext) -> 
     This is for a run that replaces or deletes an invalid object. For a verdict on a backup, use
     `flows.verify.reader`.
     """
-    reader = ArchiveReader()
     try:
-        deque(feed_chunks(stored_chunks(store, stored, context), reader), maxlen=0)
-        return reader.finish()
+        with threaded_reader() as reader:
+            deque(feed_chunks(stored_chunks(store, stored, context), reader), maxlen=0)
+            return reader.finish()
     except ArchiveError as error:
         raise type(error)(f"verify {store.location}/{stored.key}", error.why, hint="retry the run") from error
 

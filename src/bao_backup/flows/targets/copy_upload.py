@@ -23,7 +23,6 @@ from bao_backup.core.errors.storage import (
 )
 from bao_backup.core.errors.verification import DecryptedDiffersError, VerificationError
 from bao_backup.core.snapshot.contents import Contents
-from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.attestations.signatures import verify_receipt_signature
 from bao_backup.flows.attestations.statements import read_attestation, record_fallback, record_verification
@@ -35,6 +34,7 @@ from bao_backup.flows.storage.read import (
     read_receipt,
     read_small,
 )
+from bao_backup.flows.transfer.chunk_queue import threaded_reader
 from bao_backup.flows.transfer.pipeline import Throttle, VerifiedStream
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.flows.verify.damage import (
@@ -233,9 +233,9 @@ class CopyUploader:
         return SnapshotSource(self.source, stored, self.context, receipt, self.recorder)
 
     def _read_snapshot(self, source: SnapshotSource) -> VerifiedStream:
-        reader = ArchiveReader(with_inventory=False)
-        yield from read_chunks(source, reader)
-        yield reader.finish()
+        with threaded_reader(with_inventory=False) as reader:
+            yield from read_chunks(source, reader)
+            yield reader.finish()
 
 
 def open_backup(store: Store, key: str, context: RunContext) -> SnapshotSource:

@@ -6,10 +6,12 @@
 import hashlib
 import threading
 from collections import deque
-from collections.abc import Callable, Generator
-from contextlib import closing
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing, contextmanager
 
 from bao_backup.core.errors.base import InternalError
+from bao_backup.core.snapshot.inventory import OnKey
+from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.flows.cancellation import Cancellation
 
 #: How often a waiting thread checks for a cancellation, in seconds.
@@ -136,3 +138,10 @@ class BackgroundDigest:
             self._error = error
         finally:
             self._queue.stop_accepting()
+
+
+@contextmanager
+def threaded_reader(*, on_key: OnKey | None = None, with_inventory: bool = True) -> Iterator[ArchiveReader]:
+    """Return a reader that hashes the whole object in a second thread, while it hashes the members."""
+    with closing(BackgroundDigest()) as digest:
+        yield ArchiveReader(on_key=on_key, with_inventory=with_inventory, digest=digest)

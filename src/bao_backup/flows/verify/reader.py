@@ -29,6 +29,7 @@ from bao_backup.core.errors.verification import (
 )
 from bao_backup.core.formatting import shorten_recipient
 from bao_backup.core.snapshot.contents import Contents
+from bao_backup.core.snapshot.inventory import OnKey
 from bao_backup.core.snapshot.reader import GZIP_MAGIC, ArchiveReader
 from bao_backup.core.snapshot.wrapping import HEAD_SIZE, find_wrapping, unpack_command, unpacked_name
 from bao_backup.flows.run_context import RunContext
@@ -42,6 +43,7 @@ from bao_backup.flows.storage.read import (
     stored_chunks,
 )
 from bao_backup.flows.transfer.age import AGE_MAGIC, StreamMeter, decrypt, no_matching_identity_error
+from bao_backup.flows.transfer.chunk_queue import threaded_reader
 from bao_backup.flows.verify.damage import record_damage
 from bao_backup.flows.verify.source import DamageRecorder, SnapshotSource, find_object, find_receipt
 from bao_backup.ports import Store
@@ -91,11 +93,22 @@ def _read_plain(source: SnapshotSource, reader: ArchiveReader, max_chunk_bytes: 
         raise _diagnose_failure(source, reader, error) from error
 
 
-def read_contents(source: SnapshotSource, reader: ArchiveReader | None = None) -> Contents:
-    """Read and verify a whole snapshot, and return its contents. Raises like `read_chunks`."""
-    reader = reader or ArchiveReader()
-    deque(read_chunks(source, reader), maxlen=0)
-    return reader.finish()
+def read_contents(
+    source: SnapshotSource,
+    write: Callable[[bytes], object] = lambda _chunk: None,
+    *,
+    on_key: OnKey | None = None,
+    with_inventory: bool = True,
+) -> Contents:
+    """Read and verify a whole snapshot, pass each chunk to `write`, and return the contents.
+
+    The written data is only complete after a normal return. Raises like `read_chunks` otherwise. The options
+    are those of `ArchiveReader`.
+    """
+    with threaded_reader(on_key=on_key, with_inventory=with_inventory) as reader:
+        for chunk in read_chunks(source, reader):
+            write(chunk)
+        return reader.finish()
 
 
 def read_ciphertext(source: SnapshotSource) -> Generator[bytes]:
@@ -130,7 +143,7 @@ def verify_whole_snapshot(source: SnapshotSource) -> None:
     A partial read never reaches the checksums. In a list of secrets, for example, a flipped bit in a path
     would silently hide its record. Raises like `read_chunks`.
     """
-    read_contents(source, ArchiveReader(with_inventory=False))
+    read_contents(source, with_inventory=False)
 
 
 @contextmanager
@@ -144,7 +157,7 @@ def verify_on_error(source: SnapshotSource, *errors: type[BaoBackupError]) -> It
     except errors:
         source.context.reporter.report(f"reading all of {source.name}, to rule out damage")
         try:
-            read_contents(source, ArchiveReader(with_inventory=False))
+            verify_whole_snapshot(source)
         except ReadingsDifferError:
             raise  # the first error may come from changed bytes, too
         except StorageError as failure:
@@ -375,15 +388,9 @@ def open_download(
 
 
 def download(source: SnapshotSource, write: Callable[[bytes], object]) -> Contents:
-    """Pass each chunk to `write`. Returns the verified contents.
-
-    The written data is only complete after a normal return. Raises like `read_chunks` otherwise.
-    """
+    """Report the start of a download, and read it like `read_contents`."""
     source.context.reporter.report(f"reading {source.name}")
-    reader = ArchiveReader()
-    for chunk in read_chunks(source, reader):
-        write(chunk)
-    return reader.finish()
+    return read_contents(source, write)
 
 
 def download_unverified(store: Store, key: str, write: Callable[[bytes], object], context: RunContext) -> int:

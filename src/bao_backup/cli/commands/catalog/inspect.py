@@ -11,7 +11,6 @@ from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import SnapshotResolver
 from bao_backup.core.formatting import format_size
 from bao_backup.core.snapshot.contents import Contents
-from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.verify.reader import read_contents
 from bao_backup.terminal.key_list import KeyList
@@ -76,7 +75,7 @@ def _read_snapshot(
 
         def attempt() -> tuple[Contents, KeyList | None]:
             key_list = stack.enter_context(KeyList()) if keys else None
-            reader = ArchiveReader(on_key=key_list.add if key_list else None)
-            return read_contents(snapshots.open(name, context)[1], reader), key_list
+            on_key = key_list.add if key_list else None
+            return read_contents(snapshots.open(name, context)[1], on_key=on_key), key_list
 
         return snapshots.with_failover(attempt)
