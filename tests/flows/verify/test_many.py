@@ -5,6 +5,7 @@ import time
 from collections import Counter
 from contextlib import contextmanager
 
+import msgspec
 import pytest
 from tests.fakes.store import Fault, FaultyStore
 from tests.flows.site import PREFIX, Site, snapshot
@@ -12,8 +13,8 @@ from tests.flows.site import PREFIX, Site, snapshot
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageDeniedError, StorageThrottledError
-from bao_backup.flows.storage.prefetch import MAX_CALLS, MAX_PREFETCHED_BYTES
-from bao_backup.flows.verify import verify
+from bao_backup.flows.storage.prefetch import MAX_CALLS
+from bao_backup.flows.verify import many
 from bao_backup.flows.verify.verdicts import VerifyVerdict
 from bao_backup.flows.verify.verify import VerifyFlow
 
@@ -164,10 +165,18 @@ def test_a_backup_without_a_receipt_has_the_store_to_itself():
     assert {crowd for key, crowd in store.crowds if key.startswith(LATE[0])} == {1}
 
 
+def test_backups_of_a_few_mib_are_verified_concurrently_within_the_limit_of_memory():
+    site = filled_site()
+    backups = [msgspec.structs.replace(backup, size=10 << 20) for backup in site.catalogue()]
+    store = CrowdedStore(site.store)
+    assert len(list(flow_for(site, store).verify_all(backups))) == len(KEYS)
+    assert 1 < max(crowd for _, crowd in store.crowds) <= many.MAX_OVERLAPPING_BYTES // (10 << 20)
+
+
 def test_large_backups_are_read_one_at_a_time_and_report_their_progress(monkeypatch):
     site = filled_site()
     size = site.catalogue()[0].size
-    monkeypatch.setattr(verify, "_MEMORY_PER_BYTE", MAX_PREFETCHED_BYTES)
+    monkeypatch.setattr(many, "MAX_OVERLAPPING_BYTES", size - 1)
     totals = []
     monkeypatch.setattr(site.reporter, "progress", lambda done, _total: totals.append(done))
     store = CrowdedStore(site.store)

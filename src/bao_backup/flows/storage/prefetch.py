@@ -2,7 +2,6 @@
 
 import math
 import time
-import traceback
 from collections import deque
 from collections.abc import Callable, Generator, Iterable
 from concurrent.futures import FIRST_COMPLETED, Future, wait
@@ -13,14 +12,14 @@ from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.cancellation import MAX_SLEEP_SECONDS, Cancellation
 from bao_backup.flows.storage.read import CONCURRENCY
-from bao_backup.host.blocking import BackgroundCall
+from bao_backup.host.futures import start_in_background
 
 #: The number of calls at a time. Each also spends time on checking its response, so it takes a few more of
 #: them to keep `CONCURRENCY` requests in flight.
 MAX_CALLS = CONCURRENCY + 2
-#: The limits on what is fetched ahead. There are more items than requests in flight, so that one slow
-#: response does not hold up the others.
+#: The default limit on the bytes that are fetched ahead.
 MAX_PREFETCHED_BYTES = 16 * MIB
+#: There are more items than requests in flight, so that one slow response does not hold up the others.
 MAX_PREFETCHED_ITEMS = 3 * MAX_CALLS
 #: This much may be fetched ahead on any line.
 MIN_PREFETCHED_BYTES = MIB // 4
@@ -41,7 +40,8 @@ class _Line:
     Transfers share a slow line. Too many at once would all time out, where one at a time succeeds.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, limit: int) -> None:
+        self._limit = limit
         self._transfers: deque[tuple[float, int]] = deque(maxlen=MAX_PREFETCHED_ITEMS)
         #: The duration of the quickest call, which stands for one that waited for no other.
         self._min_seconds = math.inf
@@ -54,7 +54,7 @@ class _Line:
         self._min_seconds = min(self._min_seconds, now - started)
         since = now - self._min_seconds - MAX_QUEUE_SECONDS
         carried = sum(size for ended, size in self._transfers if ended > since)
-        self.max_bytes = min(max(carried, MIN_PREFETCHED_BYTES), MAX_PREFETCHED_BYTES)
+        self.max_bytes = min(max(carried, MIN_PREFETCHED_BYTES), self._limit)
 
 
 def prefetch[T, R](
@@ -63,12 +63,13 @@ def prefetch[T, R](
     cancellation: Cancellation,
     size: Callable[[T], int] = lambda _item: 0,
     *,
+    max_bytes: int = MAX_PREFETCHED_BYTES,
     concurrency: int = MAX_CALLS,
     grace: float = 0.0,
 ) -> Generator[tuple[T, Future[R]]]:
     """Call `fetch` for the items concurrently, and yield each item with its finished call, in order.
 
-    No request is in flight while the caller handles a failed call, or an item whose `size` exceeds the limit.
+    No request is in flight while the caller handles a failed call, or an item of more than `max_bytes`.
     So its own requests get through to a store that throttles. Each transient failure halves the concurrency.
     The first item is fetched alone, so stopping there wastes nothing.
 
@@ -79,7 +80,7 @@ def prefetch[T, R](
     pending: deque[_Call[T, R]] = deque()
     running: set[Future[R]] = set()
     failed: set[Future[R]] = set()
-    line = _Line()
+    line = _Line(max_bytes)
     max_pending = 1
 
     def has_room() -> bool:
@@ -94,15 +95,16 @@ def prefetch[T, R](
             failed.update(filter(Future.exception, finished))
             while not pending or (upcoming and not failed and has_room()):
                 item = upcoming.popleft()
-                pending.append(_Call(item, size(item), time.monotonic(), _start(partial(fetch, item))))
-                running.add(pending[-1].future)
+                future = start_in_background(partial(fetch, item))
+                pending.append(_Call(item, size(item), time.monotonic(), future))
+                running.add(future)
             item, item_size, started, future = pending[0]
             if future in running or (future in failed and running):
                 wait(running, MAX_SLEEP_SECONDS, FIRST_COMPLETED)
                 continue
             if is_transient(future.exception()):
                 concurrency = max(concurrency // 2, 1)
-            if future not in failed and item_size <= MAX_PREFETCHED_BYTES:
+            if future not in failed and item_size <= max_bytes:
                 line.record(item_size, started)
                 cancellation.record_progress()
             pending.popleft()
@@ -116,18 +118,3 @@ def prefetch[T, R](
 def is_transient(error: BaseException | None) -> bool:
     """Whether a request failed in a way that the other requests in flight may have caused."""
     return isinstance(error, StorageError) and error.transient
-
-
-def _start[R](work: Callable[[], R]) -> Future[R]:
-    """Start `work` in the background. Unlike a pool's thread, it cannot keep the process from exiting."""
-    call = Future[R]()
-
-    def run() -> None:
-        try:
-            call.set_result(work())
-        except BaseException as error:  # noqa: BLE001 - the caller of `result` raises it
-            traceback.clear_frames(error.__traceback__)  # they hold what was fetched
-            call.set_exception(error)
-
-    BackgroundCall(run)
-    return call

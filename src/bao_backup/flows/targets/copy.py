@@ -47,7 +47,7 @@ from bao_backup.flows.verify.damage import (
     record_damage,
     shares_damage,
 )
-from bao_backup.flows.verify.many import ALONE, Attempt, ManyBackups
+from bao_backup.flows.verify.many import Attempt, ManyBackups
 from bao_backup.flows.verify.source import DamageRecorder
 from bao_backup.flows.verify.verdicts import VerifiedBackup, VerifyVerdict, failed_verdict
 from bao_backup.ports import Store
@@ -65,8 +65,6 @@ _UNSYNCED_KINDS = _STORE_LOCAL_KINDS | MARK_KINDS
 _HOLD_KINDS = {PINNED, *MARK_KINDS, *MARKS_BY_RELEASE}
 #: Each copy has one request in flight, in one of two stores.
 _MAX_COPIES = 2 * CONCURRENCY
-#: A small backup is in memory as it was read, and as it is sent.
-_MEMORY_PER_BYTE = 2
 
 
 def _good_copies_by_plain_key(copies: Iterable[StoredBackup]) -> dict[str, StoredBackup]:
@@ -232,7 +230,7 @@ class CopyFlow:
             return self._copy(backup, attempt, turns[backup.key])
 
         many = ManyBackups(
-            copy, self._attempt, self._announce, self._memory, _MAX_COPIES, ABORT_GRACE_SECONDS
+            copy, self._attempt, self._announce, self._goes_alone, _MAX_COPIES, ABORT_GRACE_SECONDS
         )
         try:
             for verified in many.verdicts(ordered):
@@ -244,11 +242,11 @@ class CopyFlow:
             yield from tuple(self._unreported.values())
             raise
 
-    def _memory(self, backup: StoredBackup) -> int:
-        """The memory for `ManyBackups`. A backup with a hold, or with an earlier copy, goes alone."""
+    def _goes_alone(self, backup: StoredBackup) -> bool:
+        """Whether the backup has a hold, or an earlier copy."""
         has_copy = not self._attestations_by_copy.keys().isdisjoint((backup.key, twin_key(backup.key)))
         has_hold = bool(parse_attestation_keys(backup.attestations, _HOLD_KINDS))
-        return ALONE if has_copy or has_hold else backup.size * _MEMORY_PER_BYTE
+        return has_copy or has_hold
 
     def _copy_order(self, backups: Sequence[StoredBackup]) -> Sequence[StoredBackup]:
         """Return the backups, which are newest first, in the order in which to copy them.

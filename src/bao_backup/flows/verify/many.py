@@ -10,13 +10,15 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.storage import ObjectNotFoundError, ReadingsDifferError, StorageError
 from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.storage.prefetch import MAX_CALLS, MAX_PREFETCHED_BYTES, is_transient, prefetch
+from bao_backup.flows.storage.prefetch import MAX_CALLS, is_transient, prefetch
 from bao_backup.flows.verify.source import DamageRecorder
 from bao_backup.flows.verify.verdicts import VerifiedBackup, failed_verdict
 
-#: The `memory` of a backup that must have the store to itself.
-ALONE = MAX_PREFETCHED_BYTES + 1
+#: The most bytes of backups that are worked on at a time. Each is in memory up to twice: as it was read, and
+#: as it is unpacked or sent.
+MAX_OVERLAPPING_BYTES = 48 * MIB
 
 
 class DeferredError(Exception):
@@ -57,8 +59,8 @@ class ManyBackups:
     attempt: Attempt
     #: Returns the message that begins a backup's turn.
     announce: Callable[[str], str]
-    #: Returns the bytes that the work on a backup holds in memory, or `ALONE`.
-    memory: Callable[[StoredBackup], int]
+    #: Whether a backup must have the store to itself, however small it is.
+    goes_alone: Callable[[StoredBackup], bool]
     #: See `prefetch`.
     concurrency: int = MAX_CALLS
     grace: float = 0.0
@@ -70,15 +72,24 @@ class ManyBackups:
         """
 
         def size(backup: StoredBackup) -> int:
-            return ALONE if backup is backups[0] else self.memory(backup)
+            is_alone = backup is backups[0] or self.goes_alone(backup)
+            return MAX_OVERLAPPING_BYTES + 1 if is_alone else backup.size
 
         def fetch(backup: StoredBackup) -> tuple[VerifiedBackup, list[str]]:
-            if size(backup) >= ALONE:
+            if size(backup) > MAX_OVERLAPPING_BYTES:
                 raise DeferredError
             return self._work_ahead(backup)
 
         reporter, cancellation = self.attempt.context.reporter, self.attempt.context.cancellation
-        calls = prefetch(fetch, backups, cancellation, size, concurrency=self.concurrency, grace=self.grace)
+        calls = prefetch(
+            fetch,
+            backups,
+            cancellation,
+            size,
+            max_bytes=MAX_OVERLAPPING_BYTES,
+            concurrency=self.concurrency,
+            grace=self.grace,
+        )
 
         def take_turn(backup: StoredBackup) -> VerifiedBackup:
             reporter.report(self.announce(backup.key))

@@ -44,7 +44,7 @@ from bao_backup.flows.verify.damage import (
     content_damage_error,
     find_content_damage,
 )
-from bao_backup.flows.verify.many import ALONE, Attempt, ManyBackups
+from bao_backup.flows.verify.many import Attempt, ManyBackups
 from bao_backup.flows.verify.reader import check_backup
 from bao_backup.flows.verify.source import (
     DamageRecorder,
@@ -57,8 +57,6 @@ from bao_backup.flows.verify.verdicts import VerifiedBackup, VerifyVerdict
 from bao_backup.ports import Store
 
 _TOOL = f"bao-backup {__version__}"
-#: A small backup is in memory up to three times: as stored, decrypted and unpacked.
-_MEMORY_PER_BYTE = 3
 
 
 class VerifyFlow:
@@ -102,7 +100,7 @@ class VerifyFlow:
         def verify(backup: StoredBackup, attempt: Attempt) -> VerifiedBackup:
             return self._verify(backup.key, attempt, damaged=_has_damage_mark(backup))
 
-        return ManyBackups(verify, self._attempt, self._announce, _memory).verdicts(backups)
+        return ManyBackups(verify, self._attempt, self._announce, _goes_alone).verdicts(backups)
 
     def verify(self, key: str, *, damaged: bool = False) -> VerifiedBackup:
         """Verify the stored bytes of the backup `key` against its receipt, or write a receipt if it has none.
@@ -202,9 +200,9 @@ class VerifyFlow:
         return receipt
 
 
-def _memory(backup: StoredBackup) -> int:
-    """The memory for `ManyBackups`. A backup that may get a receipt or lose a mark goes alone."""
-    return backup.size * _MEMORY_PER_BYTE if backup.proven else ALONE
+def _goes_alone(backup: StoredBackup) -> bool:
+    """Whether the backup may get a receipt, or lose a mark."""
+    return not backup.proven
 
 
 def _has_damage_mark(backup: StoredBackup) -> bool:
