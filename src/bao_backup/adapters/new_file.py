@@ -10,6 +10,7 @@ from typing import BinaryIO
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.host.ownership import describe_os_error, make_folder, open_file, open_folder, share_with_group
 from bao_backup.host.paths import exists, is_dir
+from bao_backup.host.write_behind import WriteBehindFile
 
 _WRITE_HINT = "choose a writable location with enough free space"
 #: The mode of new folders: they may hold Secrets.
@@ -56,7 +57,7 @@ def create_atomically(file: Path, *, overwrite: bool) -> Iterator[tuple[BinaryIO
         # The name is random, so nobody can create it first. Only the owner may read the file.
         descriptor, name = mkstemp(prefix=".bao-backup-", suffix=".partial", dir=file.parent)
         temporary = Path(name)
-        with open(descriptor, "wb") as out:
+        with WriteBehindFile(descriptor) as out:
             yield out, temporary
             out.flush()
             os.fsync(out.fileno())

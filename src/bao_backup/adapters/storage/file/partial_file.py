@@ -15,14 +15,13 @@ from typing import NamedTuple
 
 from bao_backup.adapters.storage.file.disk import FILE_MODE
 from bao_backup.host.ownership import chown_to_folder_owner
+from bao_backup.host.write_behind import WriteBehind
 
 _PARTIAL_NAME_PATTERN = re.compile(r"\.bao-backup-[0-9a-f]{16}\.partial")
 #: flock(2) on file systems that have no locks.
 _NO_LOCKS_ERRNOS = (errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS, errno.EINVAL)
 #: link(2) on file systems that have no hard links.
 _NO_LINKS_ERRNOS = (errno.EPERM, errno.ENOTSUP, errno.ENOSYS, errno.EMLINK)
-#: After this many bytes, the kernel is told to start writing them to the disk.
-_WRITE_BEHIND_BYTES = 16 << 20
 
 
 class SystemCalls(NamedTuple):
@@ -60,8 +59,7 @@ class PartialFile:
         self._calls = calls
         self._name, self._file = _create_locked_file(folder, calls)
         self.has_links = True
-        self._size = 0
-        self._writeback_offset = 0
+        self._write_behind = WriteBehind(self._file)
 
     def match_folder_owner(self, location: str) -> None:
         """Change the file's owner to the folder's owner. `location` names the store in a warning."""
@@ -72,12 +70,7 @@ class PartialFile:
         rest = memoryview(chunk)
         while rest:
             rest = rest[self._calls.write(self._file, rest) :]
-        self._size += len(chunk)
-        if self._size - self._writeback_offset >= _WRITE_BEHIND_BYTES and hasattr(os, "posix_fadvise"):
-            # This makes Linux start writeback, so little is left for fsync, which reports all errors.
-            with suppress(OSError):
-                os.posix_fadvise(self._file, self._writeback_offset, 0, os.POSIX_FADV_DONTNEED)
-            self._writeback_offset = self._size
+        self._write_behind.add(len(chunk))
 
     def rename(self, name: str) -> os.stat_result:
         """Rename the file to `name`, replacing any existing object. It is on disk when this returns."""
