@@ -16,6 +16,8 @@ from bench.verifying import verify_rounds
 
 #: The bytes per second of each connection.
 RATE = 30 * MIB
+#: The limit of the peak memory of a read, in MiB: that of a single stream, and 48 MiB for its ranges.
+READ_PEAK_LIMIT = 110
 MEANING = """\
 A backup of {size} is in S3, behind a link where each request takes {latency:.0f} ms, and each connection
 carries {rate} a second in either direction. The peers are `rclone cat | sha256sum` for `verify`,
@@ -40,7 +42,11 @@ def limited_link(stage: Stage, plan: Plan) -> Section:
         timed("verify", verified, 0.3),
         timed("download", downloaded, 1.05),
         timed("backup", stored),
-        most_memory("peak memory of verify and download", (pair.ours for pair in (*verified, *downloaded))),
+        most_memory(
+            "peak memory of verify and download",
+            (pair.ours for pair in (*verified, *downloaded)),
+            READ_PEAK_LIMIT,
+        ),
         most_memory("peak memory of backup", (pair.ours for pair in stored)),
     ]
     meaning = MEANING.format(

@@ -15,6 +15,7 @@ from bao_backup.user_input import read_text, unreadable_file_error
 
 #: mallopt's parameters (malloc.h of glibc).
 M_MMAP_THRESHOLD = -3
+M_ARENA_MAX = -8
 M_TRIM_THRESHOLD = -1
 
 
@@ -84,6 +85,7 @@ def keep_freed_memory(size: int) -> None:
     if mallopt is not None:
         mallopt(M_MMAP_THRESHOLD, size)
         mallopt(M_TRIM_THRESHOLD, 4 * size)
+        mallopt(M_ARENA_MAX, 1)  # otherwise each thread keeps blocks that no other can use
 
 
 def notify_systemd_ready() -> None:

@@ -29,6 +29,7 @@ S3_GAPS: Mapping[str, Mapping[str, str]] = {
         "test_exactly_one_of_several_concurrent_replacements_of_an_object_succeeds": _REPLACES,
         "test_a_listing_of_several_pages_returns_each_key_once_and_in_order": _BY_AGE,
         "test_list_treats_a_prefix_as_a_folder_and_returns_keys_in_order": _BY_AGE,
+        "test_a_large_object_in_a_cloud_is_read_in_ranges": "it sends a range with status 200",
     },
     "versitygw": {},
     "garage": {

@@ -1,9 +1,12 @@
 """Helpers that the storage tests share."""
 
 import random
+import threading
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from itertools import islice
 
+from bao_backup.host.blocking import THREAD_NAME
 from bao_backup.ports import Store
 
 MIB = 1024 * 1024
@@ -22,6 +25,22 @@ def blocks(count: int, size: int = MIB, seed: int = 7) -> Iterator[bytes]:
 def read(store: Store, key: str = KEY) -> bytes:
     """Return the whole content of an object."""
     return b"".join(store.get(key))
+
+
+def read_after_probe(store: Store) -> list[bytes]:
+    """Return an object's chunks, with a pause for the probe for ranges, which a fast stream would outrun."""
+    earlier = set(threading.enumerate())
+    chunks = store.get(KEY)
+    first = list(islice(chunks, 2))
+    wait_for_probes(earlier)
+    return [*first, *chunks]
+
+
+def wait_for_probes(earlier: set[threading.Thread]) -> None:
+    """Wait for the background calls that began after the `earlier` threads."""
+    for thread in set(threading.enumerate()) - earlier:
+        if thread.name == THREAD_NAME:
+            thread.join(30)
 
 
 def keys(store: Store, prefix: str = "") -> list[str]:

@@ -9,10 +9,21 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 from msgspec.structs import replace
-from tests.contracts.storage.operations import KEY, MIB, StopError, beside, blocks, keys, read
+from tests.contracts.storage.operations import (
+    KEY,
+    MIB,
+    StopError,
+    beside,
+    blocks,
+    keys,
+    read,
+    read_after_probe,
+)
 from tests.contracts.storage.stores import Place
 from tests.harness.process import wait_until
 
+from bao_backup.adapters.storage.object_store import ranges
+from bao_backup.adapters.storage.object_store.store import CloudStore
 from bao_backup.core.errors.storage import (
     ObjectChangedError,
     ObjectExistsError,
@@ -255,10 +266,20 @@ def test_exactly_one_of_several_concurrent_replacements_of_an_object_succeeds(pl
 
 def test_get_yields_non_empty_immutable_chunks_of_at_most_2_mib(store: Store) -> None:
     store.put(KEY, blocks(20))
-    chunks = list(store.get(KEY))
+    chunks = read_after_probe(store)
     assert max(map(len, chunks)) <= 2 * MIB
     assert all(type(chunk) is bytes and chunk for chunk in chunks)
     assert b"".join(chunks) == b"".join(blocks(20))
+
+
+def test_a_large_object_in_a_cloud_is_read_in_ranges(store: Store, monkeypatch) -> None:
+    starts = []
+    request = ranges.RangedRead._request
+    monkeypatch.setattr(ranges, "MAX_SECONDS_AHEAD", 1e6)
+    monkeypatch.setattr(ranges.RangedRead, "_request", lambda *call: starts.append(call[1]) or request(*call))
+    store.put(KEY, blocks(20))
+    assert b"".join(read_after_probe(store)) == b"".join(blocks(20))
+    assert any(starts) is isinstance(store, CloudStore)
 
 
 def test_an_object_can_be_read_in_full_after_an_abandoned_download(store: Store) -> None:

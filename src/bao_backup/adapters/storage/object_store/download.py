@@ -1,8 +1,8 @@
 """Downloads an object in chunks, resuming after broken connections."""
 
 import time
-from collections.abc import Iterator
-from functools import partial
+from collections import deque
+from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING
 
 import obstore
@@ -21,76 +21,87 @@ from bao_backup.core.storage.settings import MIB
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
     from obstore import GetOptions, GetResult
-    from obstore.store import ObjectStore
 
 #: The limit on consecutive attempts that make no progress.
 MAX_READ_ATTEMPTS = 3
 
 #: Bytes of each chunk.
 CHUNK_BYTES = MIB
+#: Less than this is read sooner than more connections are set up.
+MIN_RANGED_BYTES = 16 * MIB
 
 
 class ObjectDownload:
     """A resumable download of one object. Tracks its ETag and the bytes received."""
 
-    def __init__(self, key: str, etag: str | None) -> None:
+    def __init__(
+        self, key: str, etag: str | None, small_objects: SmallObjects, translator: ErrorTranslator
+    ) -> None:
         self._key = key
-        self.etag = etag
-        self.offset = 0
+        self._etag = etag
+        self._small_objects = small_objects
+        self._translator = translator
+        self._doing = translator.format_action("read", key)
+        self._offset = 0
         self._size: int | None = None
+        self._failures = 0
 
-    @property
-    def is_complete(self) -> bool:
-        return self._size is not None and self.offset >= self._size
-
-    def chunks(
-        self, small_objects: SmallObjects, translator: ErrorTranslator, target: Target
-    ) -> Iterator[bytes]:
+    def chunks(self, target: Target) -> Iterator[bytes]:
         """Yield the object's chunks, resuming after transient errors. Raises StorageError."""
-        doing = translator.format_action("read", self._key)
         attempts = 0
-        while not self.is_complete:
-            start_offset = self.offset
+        while self._size is None or self._offset < self._size:
+            start_offset = self._offset
             try:
-                chunks = small_objects.call(
-                    "read", self._key, partial(self.open, small_objects.client, doing)
-                )
-                while True:
-                    with translator.translate_errors("read", self._key):
-                        chunk = next(chunks, None)
-                    if chunk is None:
-                        break
-                    self.offset += len(chunk)
+                for chunk in self._small_objects.call("read", self._key, self._open):
+                    self._offset += len(chunk)
                     yield chunk
-                self.check_complete(doing)
             except StorageError as error:
-                attempts = 1 if self.offset > start_offset else attempts + 1
-                if not (error.transient and self.etag) or attempts >= MAX_READ_ATTEMPTS:
+                self._failures += 1
+                attempts = 1 if self._offset > start_offset else attempts + 1
+                if not (error.transient and self._etag) or attempts >= MAX_READ_ATTEMPTS:
                     raise
                 time.sleep(target.first_retry_pause * 2**attempts)
 
-    def open(self, client: ObjectStore, doing: str) -> Iterator[bytes]:
+    def _open(self) -> Iterator[bytes]:
         """Request the object from the current offset, and return an iterator over its remaining chunks.
 
-        Records the object's ETag and size. The request fails if the object no longer has the expected ETag.
+        Records the object's ETag and size. Without an ETag, ranges could come from different versions.
         """
-        options: GetOptions = {}
-        if self.etag is not None:
-            options["if_match"] = self.etag
-        if self.offset:
-            options["range"] = {"offset": self.offset}
-        result: GetResult = obstore.get(client, self._key, options=options)
-        meta = result.meta
-        etag = normalize_etag(meta["e_tag"])
-        if None not in (self.etag, etag) and etag != self.etag:
-            raise ObjectChangedError(doing, "the object was replaced while it was being read")
-        if result.range[0] != self.offset:
-            raise InternalError(doing, f"requested byte {self.offset}, but got byte {result.range[0]}")
-        self.etag = etag or self.etag
-        self._size = meta["size"]
-        return iter(result.stream(min_chunk_size=CHUNK_BYTES))
+        result = self._get(self._offset, {"range": {"offset": self._offset}} if self._offset else {})
+        self._etag = normalize_etag(result.meta["e_tag"]) or self._etag
+        self._size = size = result.meta["size"]
+        stream = self._stream(result, size)
+        if self._etag is None or size - self._offset < MIN_RANGED_BYTES:
+            return stream
+        # Only loaded for large objects.
+        from bao_backup.adapters.storage.object_store.ranges import RangedRead  # noqa: PLC0415
 
-    def check_complete(self, doing: str) -> None:
-        """Raise an error if the stream ended early."""
-        if not self.is_complete:
-            raise StorageUnavailableError(doing, f"the download ended at byte {self.offset} of {self._size}")
+        return RangedRead(self._read_range, self._offset, size, self._failures).chunks(stream)
+
+    def _read_range(self, start: int, end: int) -> deque[bytes]:
+        with self._translator.translate_errors("read", self._key):
+            result = self._get(start, {"range": (start, end)})
+        return deque(self._stream(result, end))
+
+    def _get(self, start: int, options: GetOptions) -> GetResult:
+        """Request bytes from `start` on. The request fails if the object no longer has the expected ETag."""
+        if self._etag is not None:
+            options["if_match"] = self._etag
+        result = obstore.get(self._small_objects.client, self._key, options=options)
+        etag = normalize_etag(result.meta["e_tag"])
+        if None not in (self._etag, etag) and etag != self._etag:
+            raise ObjectChangedError(self._doing, "the object was replaced while it was being read")
+        if result.range[0] != start:
+            raise InternalError(self._doing, f"requested byte {start}, but got byte {result.range[0]}")
+        return result
+
+    def _stream(self, result: GetResult, end: int) -> Generator[bytes]:
+        """Yield the body of a response, and raise an error if it ends before the byte `end`."""
+        offset = result.range[0]
+        with self._translator.translate_errors("read", self._key):
+            for chunk in result.stream(min_chunk_size=CHUNK_BYTES):
+                offset += len(chunk)
+                yield chunk
+        if offset < end:
+            why = f"the download ended at byte {offset} of {self._size}"
+            raise StorageUnavailableError(self._doing, why)

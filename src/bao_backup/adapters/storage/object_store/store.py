@@ -250,7 +250,7 @@ class CloudStore:
             raise
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
-        """Stream the object, resuming at the same byte after a broken connection."""
+        """Stream the object, resuming after a broken connection. A large one is read in concurrent ranges."""
         return self._read(self._validate_key(key), etag)
 
     def head(self, key: str) -> Stored:
@@ -386,7 +386,7 @@ class CloudStore:
     def _read(self, key: str, etag: str | None) -> Iterator[bytes]:
         """Yield an object's chunks. If it is archived, add the command that thaws it to the error."""
         try:
-            yield from ObjectDownload(key, etag).chunks(self._small_objects, self._translator, self._target)
+            yield from ObjectDownload(key, etag, self._small_objects, self._translator).chunks(self._target)
         except ObjectArchivedError as error:
             if self._tiers is None:
                 raise
