@@ -54,7 +54,7 @@ from bao_backup.executor.tasks import drill
 from bao_backup.flows.barrier.prove import prove, raise_if_unreadable
 from bao_backup.flows.catalog.discard_filter import DiscardFilter, select_by_filter
 from bao_backup.flows.catalog.last_good import find_last_good, last_good_error
-from bao_backup.flows.retention.discard import check_not_held, discard, suggest_unpin
+from bao_backup.flows.retention.discard import NewPins, check_not_held, discard, suggest_unpin
 from bao_backup.flows.retention.prune import BATCH_SIZE
 from bao_backup.flows.retention.verdicts import PolicyVerdicts
 from bao_backup.flows.run_context import RunContext
@@ -404,13 +404,14 @@ def _delete_batch(
 ) -> None:
     """Delete backups from one target, and add them to `outcome`.
 
-    The target is listed again, for new pins and holds: the user may have taken long to confirm.
+    The target is listed again, since the user may have taken long to confirm.
     """
     context.cancellation.raise_if_cancelled()
     target = batch[0].target
     backups = replace(target, listed=None).backups()
     if last_good := _find_last_good(target, backups, batch, context):
         raise last_good_error(target.store, last_good)
+    new_pins = NewPins(target.store, [deletion.backup.key for deletion in batch], context.clock)
     for deletion in batch:
         context.cancellation.raise_if_cancelled()
         record = DiscardedBackup(
@@ -429,6 +430,7 @@ def _delete_batch(
                 deletion.receipt,
                 record,
                 backups=backups,
+                new_pins=new_pins,
                 signing_key=target.signing_key,
                 evidence_days=target.retention.evidence_days if target.retention else EVIDENCE_DAYS,
                 warn=lambda text: context.reporter.report(f"warning: {text}"),

@@ -4,6 +4,7 @@ import json
 import re
 import shlex
 import socket
+import time
 from datetime import UTC, datetime
 
 import pytest
@@ -31,6 +32,7 @@ from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.discard import DiscardRequest, discard_backups
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.retention.discard import MAX_LOOK_AGE
 from bao_backup.flows.retention.prune import BATCH_SIZE
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
@@ -283,23 +285,20 @@ def test_discard_by_filter_deletes_more_than_one_batch_and_fails_for_a_pinned_ba
     assert world.files() == both(pinned, newest) | {pin_key(pinned, LATER)}
 
 
-def test_discard_lists_once_for_each_batch_and_sees_a_pin_that_arrived_before_it(command, world, monkeypatch):
-    *_, pinned, newest = (world.add(day - 100) for day in range(BATCH_SIZE + 3))
-    listings = []
-    list_folder = FolderStore.list
+def test_discard_keeps_a_backup_that_is_pinned_in_the_middle_of_a_batch(command, world, monkeypatch):
+    first, pinned, _, newest = map(world.add, range(4))
+    delete = FolderStore.delete
 
-    def list_and_pin(store, prefix, **options):
-        if prefix == "default/prod":
-            listings.append(prefix)
-            if len(world.files()) < 10:  # the first batch is gone
-                (world.target / pin_key(pinned, LATER)).write_text("{}")
-        return list_folder(store, prefix, **options)
+    def pin_and_delete(store, key):
+        if key == first:
+            (world.target / pin_key(pinned, LATER)).write_text("{}")
+            time.sleep(MAX_LOOK_AGE)
+        delete(store, key)
 
-    monkeypatch.setattr(FolderStore, "list", list_and_pin)
-    until = f"{FIRST + (BATCH_SIZE - 99) * DAY:%Y-%m-%d}"
-    assert "is pinned" in command("discard", "--good", "--until", until, "--yes").error_line
+    monkeypatch.setattr(FolderStore, "delete", pin_and_delete)
+    answer = command("discard", "--good", "--until", f"{FIRST + 2 * DAY:%Y-%m-%d}", "--yes")
+    assert "just pinned" in answer.error_line
     assert world.files() == both(pinned, newest) | {pin_key(pinned, LATER)}
-    assert len(listings) < 10
 
 
 @pytest.fixture

@@ -20,7 +20,7 @@ from bao_backup.core.errors.storage import (
     StorageDeniedError,
     StorageError,
 )
-from bao_backup.flows.retention.discard import check_not_held, discard
+from bao_backup.flows.retention.discard import NewPins, check_not_held, discard
 from bao_backup.flows.storage.read import head_if_exists
 from bao_backup.flows.verify.source import find_receipt
 
@@ -47,6 +47,7 @@ def discard_earlier(site, store=None, *, backups=None):
         find_receipt(site.store, EARLIER),
         DiscardedBackup(time=site.clock.now(), by="al", reason="r", damage="D", message="m", tool="t"),
         backups=site.catalogue() if backups is None else backups,
+        new_pins=NewPins(store or site.store, [EARLIER], site.clock),
         signing_key=None,
         evidence_days=400,
         warn=warnings.append,
@@ -87,6 +88,52 @@ def test_a_lock_in_the_receipt_stops_discard_until_the_second_at_which_it_expire
     with pytest.raises(ObjectLockedError):
         check_not_held(site.store, backup, (), receipt, now - timedelta(seconds=1))
     check_not_held(site.store, backup, (), receipt, now)
+
+
+def test_a_backup_pinned_after_the_last_listing_is_not_discarded(site):
+    backups = site.catalogue()
+    site.store.create(pin_key(EARLIER, FOREVER), b"{}")
+    before = site.visible()
+    with pytest.raises(ObjectChangedError):
+        discard_earlier(site, backups=backups)
+    assert site.visible() == before
+
+
+def test_a_lost_backup_pinned_after_the_last_listing_keeps_its_receipt(site):
+    site.store.delete(EARLIER)
+    backups = site.catalogue()
+    site.store.create(pin_key(EARLIER, FOREVER), b"{}")
+    before = site.visible()
+    with pytest.raises(ObjectChangedError):
+        discard_earlier(site, backups=backups)
+    assert site.visible() == before
+
+
+@pytest.mark.parametrize(
+    ("look_seconds", "delete_seconds", "looks"),
+    [(0.05, 0.4, 50), (1, 0.4, 50), (0.0002, 0.002, 50), (0.0049, 0.002, 5), (1, 0.0041, 2)],
+    ids=["cloud", "slow listing", "small folder", "large folder", "huge folder"],
+)
+def test_a_batch_looks_for_new_pins_as_often_as_that_is_cheap(
+    site, monkeypatch, look_seconds, delete_seconds, looks
+):
+    listings = []
+    list_objects = site.store.list
+
+    def slow_list(prefix, **options):
+        listings.append(prefix)
+        site.clock.pass_(look_seconds)
+        return list_objects(prefix, **options)
+
+    monkeypatch.setattr(site.store, "list", slow_list)
+    new_pins = NewPins(site.store, [EARLIER, KEY], site.clock)
+    for deletion in range(50):
+        assert EARLIER not in new_pins
+        if deletion == 20:
+            site.store.create(pin_key(KEY, FOREVER), b"{}")
+        site.clock.pass_(delete_seconds)
+    assert len(listings) == looks
+    assert KEY in new_pins
 
 
 def test_a_backup_that_the_last_listing_lacks_is_not_discarded(site):

@@ -4,7 +4,7 @@ The snapshot is deleted first, so that a lock fails the command before anything 
 has room for the record. After a crash the backup counts as lost, and the next `discard` finishes the work.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Container, Sequence
 from contextlib import suppress
 from datetime import datetime
 
@@ -31,8 +31,37 @@ from bao_backup.flows.attestations.history import collect_history_entry, write_h
 from bao_backup.flows.retention.holds import describe_pins
 from bao_backup.flows.retention.pins import delete_mark
 from bao_backup.flows.retention.plan import check_deleted
+from bao_backup.flows.retention.prune import find_pinned
 from bao_backup.flows.storage.read import Readable, head_if_exists
-from bao_backup.ports import Store
+from bao_backup.ports import Clock, Store
+
+#: A look for new pins is valid this many times as long as it took, but at most `MAX_LOOK_AGE` seconds.
+WORK_PER_LOOK = 4
+MAX_LOOK_AGE = 0.1
+
+
+class NewPins:
+    """Finds the pins that arrive while a batch of backups is being deleted.
+
+    One look would not do: `pin` succeeds until the receipt is gone, and that is deleted last. In a cloud, a
+    look precedes every deletion. In a large folder, where it takes longer than a deletion, it serves several.
+    """
+
+    def __init__(self, store: Store, keys: Sequence[str], clock: Clock) -> None:
+        self._store = store
+        self._keys = keys
+        self._clock = clock
+        self._pinned: set[str] = set()
+        self._next_look = clock.monotonic()
+
+    def __contains__(self, key: str) -> bool:
+        started = self._clock.monotonic()
+        if started >= self._next_look:
+            keys = self._keys[self._keys.index(key) :]
+            self._pinned = find_pinned(self._store, keys, self._clock.now())
+            ended = self._clock.monotonic()
+            self._next_look = ended + min(WORK_PER_LOOK * (ended - started), MAX_LOOK_AGE)
+        return key in self._pinned
 
 
 def suggest_unpin(backup: StoredBackup, target_name: str = PRIMARY) -> str:
@@ -85,6 +114,7 @@ def discard(  # noqa: PLR0913 - what the caller has read already
     predicate: DiscardedBackup,
     *,
     backups: Sequence[StoredBackup],
+    new_pins: Container[str],
     signing_key: SigningKey | None,
     evidence_days: int,
     warn: Callable[[str], None],
@@ -93,6 +123,7 @@ def discard(  # noqa: PLR0913 - what the caller has read already
 
     `checked` is the snapshot's metadata from when the caller checked it, or None if it was missing.
     `predicate` says who discards the backup, and why. `backups` are the cluster's, from a recent listing.
+    `new_pins` has the keys of those that were pinned since.
 
     Raises ObjectChangedError if the snapshot has changed since, and like `check_not_held` if the backup has a
     hold. After any other StorageError, the remaining objects still show the damage.
@@ -109,6 +140,8 @@ def discard(  # noqa: PLR0913 - what the caller has read already
     attestation = encode_attestation(kind, key, receipt.sha256 if receipt else "", predicate, signing_key)
     objects = {**entry.objects, attestation_key("", kind, predicate.time): attestation.decode()}
     entry = replace(entry, objects=objects, last=_is_last(store, key, backups))
+    if key in new_pins:
+        raise ObjectChangedError(doing, "the backup was just pinned")
     if checked is not None:
         store.delete(key)
         check_deleted(store, key)
