@@ -1,6 +1,11 @@
 """Downloading a backup: the download succeeds only if the data passes verification."""
 
+import dataclasses
+import threading
+from functools import partial
+
 import pytest
+from msgspec.structs import replace
 from tests.core.snapshot.archives import prove
 from tests.fakes.store import Fault, FaultyStore
 from tests.flows.site import EARLIER, KEY, Site, snapshot
@@ -9,7 +14,8 @@ from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageUnavailableError
 from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError, VerificationError
-from bao_backup.flows.verify.reader import download, open_download
+from bao_backup.core.storage.settings import MIN_RANGED_BYTES
+from bao_backup.flows.verify.reader import download, download_unverified, open_download
 from bao_backup.ports import Store
 
 
@@ -92,3 +98,28 @@ def test_a_download_in_a_cancelled_run_raises_an_interruption() -> None:
     site.stop.cancel("ended by SIGINT")
     with pytest.raises(InterruptedRunError):
         fetch(site, EARLIER)
+
+
+@pytest.mark.parametrize("verified", [True, False])
+def test_cancelling_a_large_download_does_not_wait_for_the_store(monkeypatch, verified):
+    site = Site()
+    large = replace(site.store.head(EARLIER), size=MIN_RANGED_BYTES)
+    source = open_download(site.store, EARLIER, site.context)
+    released = threading.Event()
+
+    def hanging_get(_key, **_options):
+        site.stop.cancel("ended by SIGINT")
+        released.wait(30)
+        raise StorageUnavailableError("read", "timed out")
+        yield
+
+    monkeypatch.setattr(site.store, "head", lambda _key: large)
+    monkeypatch.setattr(site.store, "get", hanging_get)
+    read = (
+        partial(download, dataclasses.replace(source, stored=large), len)
+        if verified
+        else partial(download_unverified, site.store, EARLIER, len, site.context)
+    )
+    with pytest.raises(InterruptedRunError):
+        read()
+    released.set()

@@ -16,6 +16,8 @@ MIB = 1024 * 1024
 
 #: An upload has at most 10,000 parts (Amazon S3 User Guide, "multipart upload limits").
 MAX_PARTS = 10_000
+#: A smaller object is read sooner than more connections are set up.
+MIN_RANGED_BYTES = 16 * MIB
 #: The strictest stores allow keys of 1,024 bytes; a file name has at most 255 on Linux.
 MAX_KEY_BYTES = 1024
 MAX_SEGMENT_BYTES = 255

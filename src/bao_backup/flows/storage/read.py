@@ -21,9 +21,10 @@ from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
+from bao_backup.core.storage.settings import MIN_RANGED_BYTES
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.age import AGE_MAGIC, StreamMeter, decrypt
-from bao_backup.flows.transfer.chunk_queue import threaded_reader
+from bao_backup.flows.transfer.chunk_queue import read_ahead, threaded_reader
 
 #: The maximum number of requests in flight.
 CONCURRENCY = 8
@@ -81,8 +82,11 @@ def stored_chunks(
     store: Readable, stored: Stored, context: RunContext, prefetched: Sequence[bytes] = ()
 ) -> Iterator[bytes]:
     """Yield the object's bytes, from the store unless they are `prefetched`, and report the progress."""
+    chunks = prefetched or store.get(stored.key, etag=stored.etag)
+    if stored.size >= MIN_RANGED_BYTES:  # a cancellation must not wait for a whole range
+        chunks = read_ahead(chunks, context.cancellation)
     size = 0
-    for chunk in prefetched or store.get(stored.key, etag=stored.etag):
+    for chunk in chunks:
         context.cancellation.raise_if_cancelled()
         yield chunk
         size += len(chunk)

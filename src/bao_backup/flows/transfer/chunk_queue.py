@@ -6,13 +6,14 @@
 import hashlib
 import threading
 from collections import deque
-from collections.abc import Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator
 from contextlib import closing, contextmanager
 
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.snapshot.inventory import OnKey
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.host.blocking import BackgroundCall
 
 #: How often a waiting thread checks for a cancellation, in seconds.
 CANCEL_POLL_INTERVAL = 0.25
@@ -73,7 +74,7 @@ class ChunkQueue:
             yield chunk
 
 
-def read_ahead(source: Generator[bytes], cancellation: Cancellation) -> Generator[bytes]:
+def read_ahead(source: Iterable[bytes], cancellation: Cancellation) -> Generator[bytes]:
     """Yield the chunks of `source`, while a background thread reads the next ones.
 
     Errors of `source` are raised in the caller's thread. A cancellation takes effect even while the source is
@@ -81,10 +82,13 @@ def read_ahead(source: Generator[bytes], cancellation: Cancellation) -> Generato
     """
     queue = ChunkQueue()
 
+    def read() -> Generator[bytes]:
+        yield from source  # passes `close` on, if the source has one
+
     def run() -> None:
         try:
-            with closing(source):
-                for chunk in source:
+            with closing(read()) as chunks:
+                for chunk in chunks:
                     if not queue.put(chunk):
                         return
         except BaseException as error:  # noqa: BLE001 - raised in the consuming thread
@@ -92,13 +96,12 @@ def read_ahead(source: Generator[bytes], cancellation: Cancellation) -> Generato
         else:
             queue.end()
 
-    thread = threading.Thread(target=run, name="read ahead", daemon=True)
-    thread.start()
+    reading = BackgroundCall(run)
     try:
         yield from queue.chunks(cancellation.check_while_waiting)
     finally:
         queue.stop_accepting()
-        thread.join(CANCEL_POLL_INTERVAL)
+        reading.wait(CANCEL_POLL_INTERVAL)
 
 
 class BackgroundDigest:

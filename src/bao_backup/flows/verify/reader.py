@@ -395,11 +395,8 @@ def download(source: SnapshotSource, write: Callable[[bytes], object]) -> Conten
 
 def download_unverified(store: Store, key: str, write: Callable[[bytes], object], context: RunContext) -> int:
     """Pass each chunk of any object to `write`, and return its size. For packed and damaged snapshots."""
-    stored = store.head(key)
     size = 0
-    for chunk in store.get(key, etag=stored.etag):
-        context.cancellation.raise_if_cancelled()
+    for chunk in stored_chunks(store, store.head(key), context):
         write(chunk)
         size += len(chunk)
-        context.reporter.progress(size, stored.size)
     return size

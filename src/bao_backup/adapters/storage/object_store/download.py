@@ -16,7 +16,7 @@ from bao_backup.core.errors.storage import (
     StorageError,
     StorageUnavailableError,
 )
-from bao_backup.core.storage.settings import MIB
+from bao_backup.core.storage.settings import MIB, MIN_RANGED_BYTES
 
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
@@ -27,8 +27,6 @@ MAX_READ_ATTEMPTS = 3
 
 #: Bytes of each chunk.
 CHUNK_BYTES = MIB
-#: Less than this is read sooner than more connections are set up.
-MIN_RANGED_BYTES = 16 * MIB
 
 
 class ObjectDownload:
