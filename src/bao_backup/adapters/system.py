@@ -78,14 +78,20 @@ def require_credentials(folder: str) -> Mapping[str, str]:
 def keep_freed_memory(size: int) -> None:
     """Let malloc keep blocks of up to `size` bytes instead of giving each back to the kernel.
 
-    A stream allocates and frees thousands of chunks. Otherwise glibc maps and unmaps each one. Other C
-    libraries may have no `mallopt`: then nothing changes.
+    A stream allocates and frees thousands of chunks. Otherwise glibc maps and unmaps each one.
     """
-    mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
-    if mallopt is not None:
-        mallopt(M_MMAP_THRESHOLD, size)
-        mallopt(M_TRIM_THRESHOLD, 4 * size)
-        mallopt(M_ARENA_MAX, 1)  # otherwise each thread keeps blocks that no other can use
+    _set_malloc_option(M_MMAP_THRESHOLD, size)
+    _set_malloc_option(M_TRIM_THRESHOLD, 4 * size)
+
+
+def use_one_malloc_arena() -> None:
+    """Let threads that start from now on share malloc's blocks. Otherwise each keeps those that it freed."""
+    _set_malloc_option(M_ARENA_MAX, 1)
+
+
+def _set_malloc_option(option: int, value: int) -> None:
+    if mallopt := getattr(ctypes.CDLL(None), "mallopt", None):  # not every C library has it
+        mallopt(option, value)
 
 
 def notify_systemd_ready() -> None:

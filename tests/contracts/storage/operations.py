@@ -6,6 +6,8 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
 
+from bao_backup.adapters.storage.object_store import ranges
+from bao_backup.adapters.storage.object_store import store as cloud_store
 from bao_backup.host.blocking import THREAD_NAME
 from bao_backup.ports import Store
 
@@ -25,6 +27,15 @@ def blocks(count: int, size: int = MIB, seed: int = 7) -> Iterator[bytes]:
 def read(store: Store, key: str = KEY) -> bytes:
     """Return the whole content of an object."""
     return b"".join(store.get(key))
+
+
+def favour_ranges(monkeypatch) -> None:
+    """On a busy machine, loopback would look slow. And other tests leave reads and uploads unfinished."""
+    uploads = set()
+    monkeypatch.setattr(ranges, "MAX_SECONDS_AHEAD", 1e6)
+    monkeypatch.setattr(ranges, "_running", set())
+    monkeypatch.setattr(ranges, "uploads", uploads)
+    monkeypatch.setattr(cloud_store, "uploads", uploads)
 
 
 def read_after_probe(store: Store) -> list[bytes]:

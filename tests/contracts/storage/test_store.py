@@ -15,6 +15,7 @@ from tests.contracts.storage.operations import (
     StopError,
     beside,
     blocks,
+    favour_ranges,
     keys,
     read,
     read_after_probe,
@@ -275,7 +276,7 @@ def test_get_yields_non_empty_immutable_chunks_of_at_most_2_mib(store: Store) ->
 def test_a_large_object_in_a_cloud_is_read_in_ranges(store: Store, monkeypatch) -> None:
     starts = []
     request = ranges.RangedRead._request
-    monkeypatch.setattr(ranges, "MAX_SECONDS_AHEAD", 1e6)
+    favour_ranges(monkeypatch)
     monkeypatch.setattr(ranges.RangedRead, "_request", lambda *call: starts.append(call[1]) or request(*call))
     store.put(KEY, blocks(20))
     assert b"".join(read_after_probe(store)) == b"".join(blocks(20))

@@ -4,10 +4,17 @@ import re
 import threading
 import time
 from collections import deque
+from concurrent.futures import ThreadPoolExecutor
 from itertools import islice
 
 import pytest
-from tests.contracts.storage.operations import MIB, blocks, read_after_probe, wait_for_probes
+from tests.contracts.storage.operations import (
+    MIB,
+    blocks,
+    favour_ranges,
+    read_after_probe,
+    wait_for_probes,
+)
 from tests.harness.http_server import HttpResponse, HttpServer
 
 from bao_backup.adapters.storage import open_store
@@ -21,9 +28,8 @@ PROBE = "bytes=0-0"
 
 
 @pytest.fixture(autouse=True)
-def _any_line_is_fast(monkeypatch):
-    """On a busy machine, loopback would look like a slow line."""
-    monkeypatch.setattr(ranges, "MAX_SECONDS_AHEAD", 1e6)
+def _alone_on_a_fast_line(monkeypatch):
+    favour_ranges(monkeypatch)
 
 
 def serve(request, etag='"1"', body=BODY):
@@ -42,9 +48,13 @@ def is_range(request):
     return wanted != PROBE and not wanted.endswith("-")
 
 
-def download(server):
+def store_at(server):
     target = Target(bucket="b", endpoint=server.url, use_path_style=True, max_retries=0)
-    return b"".join(read_after_probe(open_store(target, {"accessKeyId": "a", "secretAccessKey": "b"})))
+    return open_store(target, {"accessKeyId": "a", "secretAccessKey": "b"})
+
+
+def download(server):
+    return b"".join(read_after_probe(store_at(server)))
 
 
 def test_a_large_object_is_read_in_concurrent_ranges_that_are_bound_to_its_etag():
@@ -119,6 +129,28 @@ def test_a_store_that_fails_for_good_ends_the_read_with_its_error(status, error)
 
     with HttpServer(answer) as server, pytest.raises(error):
         download(server)
+
+
+def test_a_read_keeps_its_one_connection_while_the_process_uploads():
+    """A store may limit its connections, and a copy's upload must get some."""
+    uploading, downloaded = threading.Event(), threading.Event()
+
+    def answer(request):
+        if request.method == "GET":
+            return serve(request)
+        uploading.set()
+        downloaded.wait(30)
+        return HttpResponse(403)
+
+    with HttpServer(answer) as server, ThreadPoolExecutor() as pool:
+        upload = pool.submit(store_at(server).put, "copy", iter([BODY]))
+        assert uploading.wait(30)
+        assert download(server) == BODY
+        downloaded.set()
+        assert isinstance(upload.exception(), StorageDeniedError)
+        assert not any(map(is_range, server.requests))
+        assert download(server) == BODY
+    assert any(map(is_range, server.requests))
 
 
 class Source:

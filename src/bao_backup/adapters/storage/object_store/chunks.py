@@ -7,6 +7,9 @@ from isal.isal_zlib import crc32
 
 from bao_backup.core.errors.storage import StorageError
 
+#: The uploads that this process is running.
+uploads: set[ChunkSource] = set()
+
 
 class ChunkSource:
     """Wraps an upload's chunk iterator: counts its bytes, and records any exception that it raises."""

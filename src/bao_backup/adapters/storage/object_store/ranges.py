@@ -10,6 +10,7 @@ from concurrent.futures import Future
 from contextlib import closing
 from functools import partial
 
+from bao_backup.adapters.storage.object_store.chunks import uploads
 from bao_backup.core.storage.settings import MIB
 from bao_backup.host.futures import start_in_background
 
@@ -79,6 +80,8 @@ class RangedRead:
 
     def _ranges_ahead(self) -> int:
         """Return how many ranges to request at a time. A slow line or a slow reader needs only one."""
+        if uploads:  # ranges could take all the connections that a store allows
+            return 1
         speed = (self._offset - self._start) / (time.monotonic() - self._started)
         share = MAX_RANGES // len(_running | {self})
         return max(min(int(speed * MAX_SECONDS_AHEAD / RANGE_BYTES), self._max_ranges, share), 1)

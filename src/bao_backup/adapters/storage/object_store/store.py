@@ -12,7 +12,7 @@ from obstore.exceptions import InvalidPathError
 
 from bao_backup.adapters.storage.errors.translate import ErrorTranslator
 from bao_backup.adapters.storage.http.connection import BLACKHOLE_PROXY_URL, call_with_retries
-from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close_iterator
+from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close_iterator, uploads
 from bao_backup.adapters.storage.object_store.conditional_writes import (
     SmallObjects,
     find_written_object,
@@ -22,6 +22,7 @@ from bao_backup.adapters.storage.object_store.conditional_writes import (
 from bao_backup.adapters.storage.object_store.download import ObjectDownload
 from bao_backup.adapters.storage.object_store.pages import ListingPage, list_after, list_pages
 from bao_backup.adapters.storage.object_store.tiers import Exempt, Tiers, with_thaw_command
+from bao_backup.adapters.system import use_one_malloc_arena
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (
@@ -95,6 +96,7 @@ class CloudStore:
     """One bucket or container. Safe for use by several threads."""
 
     def __init__(self, handle: ObjectStoreHandle, target: Target) -> None:
+        use_one_malloc_arena()
         self._handle = handle
         self._client = handle.client
         self._location = handle.location
@@ -134,6 +136,7 @@ class CloudStore:
             chunks, self._target.part_size * MAX_PARTS, compute_crc=True, rewind_limit=rewind_limit
         )
         started_at = datetime.now(UTC)
+        uploads.add(source)
         # The library does not close the iterator if a request fails.
         try:
             client = self._upload_client(self._validate_key(key), source) or self._client
@@ -143,6 +146,7 @@ class CloudStore:
                 raise source.error from None
             raise
         finally:
+            uploads.remove(source)
             close_iterator(chunks)
         stored = self._recover_upload(key, source, outcome) if isinstance(outcome, StorageError) else outcome
         return self._finalize(stored, started_at)
