@@ -4,7 +4,7 @@ The snapshot is deleted first, so that a lock fails the command before anything 
 has room for the record. After a crash the backup counts as lost, and the next `discard` finishes the work.
 """
 
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime
 
@@ -114,7 +114,7 @@ def discard(  # noqa: PLR0913 - what the caller has read already
     predicate: DiscardedBackup,
     *,
     backups: Sequence[StoredBackup],
-    new_pins: Container[str],
+    new_pins: NewPins,
     signing_key: SigningKey | None,
     evidence_days: int,
     warn: Callable[[str], None],
