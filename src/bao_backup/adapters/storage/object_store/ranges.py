@@ -14,7 +14,7 @@ from bao_backup.adapters.storage.object_store.chunks import uploads
 from bao_backup.core.storage.settings import MIB
 from bao_backup.host.futures import start_in_background
 
-RANGE_BYTES = 4 * MIB
+RANGE_BYTES = 3 * MIB
 #: The most ranges that the process holds in memory, or is waiting for.
 MAX_RANGES = 8
 #: Ranges may share a slow line. Those in flight must arrive within the shortest timeout of a request.
