@@ -20,7 +20,7 @@ from urllib.parse import urlsplit
 
 from isal import igzip_lib
 
-from bao_backup.adapters.system import keep_freed_memory
+from bao_backup.host.malloc import keep_freed_memory
 
 PIECE = 256 << 10
 

@@ -1,6 +1,5 @@
-"""Access to the operating system: the clock, credential files, memory settings and systemd."""
+"""Access to the operating system: the clock, credential files and systemd."""
 
-import ctypes
 import os
 import time
 from collections.abc import Mapping
@@ -12,11 +11,6 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.credential_files import parse_credentials
 from bao_backup.core.storage.settings import KNOWN_CREDENTIALS, find_credentials
 from bao_backup.user_input import read_text, unreadable_file_error
-
-#: mallopt's parameters (malloc.h of glibc).
-M_MMAP_THRESHOLD = -3
-M_ARENA_MAX = -8
-M_TRIM_THRESHOLD = -1
 
 
 class SystemClock:
@@ -73,25 +67,6 @@ def require_credentials(folder: str) -> Mapping[str, str]:
         why = "the folder is empty"
     hint = f"use these key names: {', '.join(sorted(KNOWN_CREDENTIALS))}"
     raise ConfigurationError(f"read the credentials in {folder}", why, hint=hint)
-
-
-def keep_freed_memory(size: int) -> None:
-    """Let malloc keep blocks of up to `size` bytes instead of giving each back to the kernel.
-
-    A stream allocates and frees thousands of chunks. Otherwise glibc maps and unmaps each one.
-    """
-    _set_malloc_option(M_MMAP_THRESHOLD, size)
-    _set_malloc_option(M_TRIM_THRESHOLD, 4 * size)
-
-
-def use_one_malloc_arena() -> None:
-    """Let threads that start from now on share malloc's blocks. Otherwise each keeps those that it freed."""
-    _set_malloc_option(M_ARENA_MAX, 1)
-
-
-def _set_malloc_option(option: int, value: int) -> None:
-    if mallopt := getattr(ctypes.CDLL(None), "mallopt", None):  # not every C library has it
-        mallopt(option, value)
 
 
 def notify_systemd_ready() -> None:

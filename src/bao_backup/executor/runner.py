@@ -15,13 +15,13 @@ from typing import Protocol, Self
 from msgspec.structs import replace
 
 from bao_backup.adapters.audit_trail import current_user
-from bao_backup.adapters.system import keep_freed_memory
 from bao_backup.core.errors.base import BaoBackupError, InternalError, wrap_if_unexpected
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import NOT_CHECKED_PREFIX, Result
 from bao_backup.core.run.result import build_failure_result, encode_result
 from bao_backup.flows.run_context import RunContext
 from bao_backup.host.blocking import SMALL_FILE_TIMEOUT, call_with_timeout
+from bao_backup.host.malloc import keep_freed_memory
 from bao_backup.host.ownership import describe_os_error, open_file
 from bao_backup.host.paths import access_error
 from bao_backup.ports import Clock, Reporter

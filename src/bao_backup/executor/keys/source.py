@@ -7,7 +7,6 @@ from functools import cache, partial
 from pathlib import Path
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
-from bao_backup.adapters.system import keep_freed_memory
 from bao_backup.core.attestations.opened import KeyCheck
 from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.barrier.key_encoding import parse_static_key
@@ -43,6 +42,7 @@ from bao_backup.flows.barrier.unseal import Unsealed, check_namespaces, unseal
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.verify.reader import verify_on_error
 from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.host.malloc import keep_freed_memory
 from bao_backup.host.paths import exists, list_visible_files
 from bao_backup.host.private_memory import keep_memory_private
 from bao_backup.ports import SealKey

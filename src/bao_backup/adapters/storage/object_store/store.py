@@ -22,7 +22,6 @@ from bao_backup.adapters.storage.object_store.conditional_writes import (
 from bao_backup.adapters.storage.object_store.download import ObjectDownload
 from bao_backup.adapters.storage.object_store.pages import ListingPage, list_after, list_pages
 from bao_backup.adapters.storage.object_store.tiers import Exempt, Tiers, with_thaw_command
-from bao_backup.adapters.system import use_one_malloc_arena
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (
@@ -34,6 +33,7 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import ABANDONED_AFTER_SECONDS, MAX_PARTS, MIB, check_key, check_prefix
+from bao_backup.host.malloc import use_one_malloc_arena
 from bao_backup.net.proxy import parse_proxy
 
 if TYPE_CHECKING:
