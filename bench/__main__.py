@@ -19,6 +19,7 @@ from msgspec.structs import replace
 from tests.harness import build
 from tests.harness.openbao.server_program import OPENBAO
 
+from bao_backup.cli.commit import commit
 from bench.backup.speed import has_sha_extensions
 from bench.cases import CASES, HEADLINE
 from bench.document import document, section_text, verdict
@@ -128,7 +129,9 @@ def _plan(options: argparse.Namespace) -> Plan:
 def _measure(options: argparse.Namespace) -> dict[str, Section]:
     plan, command = _plan(options), " ".join(["python -m bench", *_given(options)])
     today = date.today().isoformat()  # noqa: DTZ011 - the local date is intended
-    conditions = Conditions(today, command, _machine(), version("bao-backup"), _versions())
+    # Between two releases, the version alone would name the earlier one.
+    measured_version = f"{version('bao-backup')} at commit {commit() or 'unknown'}"
+    conditions = Conditions(today, command, _machine(), measured_version, _versions())
     measured: dict[str, Section] = {}
     for name in _cases(options):
         begun, busy = time.monotonic(), processors_busy(0.1 if options.quick else 1)
