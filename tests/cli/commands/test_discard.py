@@ -32,7 +32,7 @@ from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.discard import DiscardRequest, discard_backups
 from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.retention.discard import MAX_LOOK_AGE
+from bao_backup.flows.retention.pins import MAX_LOOK_AGE
 from bao_backup.flows.retention.prune import BATCH_SIZE
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter

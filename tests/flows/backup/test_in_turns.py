@@ -34,6 +34,12 @@ ALONE = ["get", "sweep", "list", "get", "put", "head", "create", "head", "list"]
 ALL = 50
 
 
+@pytest.fixture(autouse=True)
+def _pins_do_not_wait(monkeypatch):
+    """The turns decide what comes first."""
+    monkeypatch.setattr("bao_backup.flows.retention.pins.MAX_LOOK_AGE", 0)
+
+
 class Spoiling(StoreInTurns):
     """A store that loses the last byte of an upload."""
 

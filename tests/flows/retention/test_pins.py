@@ -1,6 +1,7 @@
 """How `pin` exempts a backup from the bucket's lifecycle rules, and when it warns."""
 
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from tests.adapters.storage.targets import target_with
@@ -10,7 +11,7 @@ from tests.flows.retention.held_target import NOW, HeldTarget, ObjectHoldStore, 
 
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.listing import build_catalog
-from bao_backup.core.catalog.names import attestation_key, receipt_key
+from bao_backup.core.catalog.names import attestation_key, pin_key, receipt_key
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.storage import (
     ObjectLockedError,
@@ -21,6 +22,7 @@ from bao_backup.core.errors.storage import (
 from bao_backup.core.retention.exemption import Exemption
 from bao_backup.core.storage.facts import EXPIRY_TAG, ExpiryRule, SparedPins, StoreFacts, UnknownFact
 from bao_backup.core.storage.providers import Provider
+from bao_backup.flows.retention import pins
 from bao_backup.flows.retention.exemptions import exempt_if_pinned, exempt_pinned, remove_exemption
 from bao_backup.flows.retention.pins import delete_mark, pin_backup
 
@@ -89,6 +91,15 @@ def test_pinning_during_a_deletion_fails_and_leaves_the_pin_only_while_the_snaps
     with pytest.raises(ObjectNotFoundError):
         pin_backup(held.store, backup, FOREVER, b"{}")
     assert len(held.holds()) == (0 if snapshot_is_gone else 1)
+
+
+def test_a_pin_fails_if_a_discard_that_has_not_seen_it_deletes_the_snapshot(monkeypatch):
+    held = HeldTarget()
+    backup = held.backup(1)
+    monkeypatch.setattr(pins, "time", SimpleNamespace(sleep=lambda _seconds: held.store.delete(backup.key)))
+    with pytest.raises(ObjectNotFoundError, match="deleting the backup"):
+        pin_backup(held.store, backup, FOREVER, b"{}")
+    assert pin_key(backup.key, FOREVER) not in {stored.key for stored in held.store.list("")}
 
 
 def test_pinning_during_a_deletion_leaves_the_pin_if_the_store_does_not_say_whether_the_snapshot_exists():

@@ -29,7 +29,7 @@ from bao_backup.core.retention.holds import MARKS_BY_RELEASE, describe_mark, is_
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.attestations.history import collect_history_entry, write_history_entries
 from bao_backup.flows.retention.holds import describe_pins
-from bao_backup.flows.retention.pins import delete_mark
+from bao_backup.flows.retention.pins import MAX_LOOK_AGE, delete_mark
 from bao_backup.flows.retention.plan import check_deleted
 from bao_backup.flows.retention.prune import find_pinned
 from bao_backup.flows.storage.read import Readable, head_if_exists
@@ -37,13 +37,12 @@ from bao_backup.ports import Clock, Store
 
 #: A look for new pins is valid this many times as long as it took, but at most `MAX_LOOK_AGE` seconds.
 WORK_PER_LOOK = 4
-MAX_LOOK_AGE = 0.1
 
 
 class NewPins:
     """Finds the pins that arrive while a batch of backups is being deleted.
 
-    One look would not do: `pin` succeeds until the receipt is gone, and that is deleted last. In a cloud, a
+    One look would not do: `pin` waits only `MAX_LOOK_AGE` for a deletion before it succeeds. In a cloud, a
     look precedes every deletion. In a large folder, where it takes longer than a deletion, it serves several.
     """
 

@@ -4,6 +4,7 @@ Retention does not delete a backup until its pin expires, even if a prune is alr
 may: `exemptions` deals with those.
 """
 
+import time
 from contextlib import suppress
 from datetime import datetime
 
@@ -20,12 +21,15 @@ from bao_backup.core.errors.storage import (
 from bao_backup.flows.storage.read import read_small
 from bao_backup.ports import Store
 
+#: A running `discard` may overlook a new pin for this many seconds.
+MAX_LOOK_AGE = 0.1
+
 
 def pin_backup(store: Store, backup: StoredBackup, until: datetime, body: bytes) -> None:
     """Write a pin next to the backup. `body` is its content: who pinned the backup, and why.
 
-    Raises ConfigurationError for a backup without a receipt, ObjectNotFoundError if retention is deleting the
-    backup at this moment, and StorageError.
+    Raises ConfigurationError for a backup without a receipt, ObjectNotFoundError if the backup is being
+    deleted at this moment, and StorageError.
     """
     if not (backup.proven or backup.damaged):
         hint = (
@@ -39,11 +43,14 @@ def pin_backup(store: Store, backup: StoredBackup, until: datetime, body: bytes)
     try:
         # Retention deletes the receipt and then checks for pins, so in a race one side always sees the other.
         store.head(receipt_key(backup.key))
+        # `discard` deletes the snapshot first. After this wait, it has done so, or will see the pin.
+        time.sleep(MAX_LOOK_AGE)
+        store.head(backup.key)
     except ObjectNotFoundError:
         _delete_if_orphaned(store, backup.key, name)
         hint = "bao-backup list shows whether the backup still exists; if it does, pin it again"
         raise ObjectNotFoundError(
-            f"pin {backup.key}", "retention is deleting the backup", hint=hint
+            f"pin {backup.key}", "a prune or a discard is deleting the backup", hint=hint
         ) from None
 
 
