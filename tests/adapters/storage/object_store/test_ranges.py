@@ -18,6 +18,7 @@ from tests.contracts.storage.operations import (
 from tests.harness.http_server import HttpResponse, HttpServer
 
 from bao_backup.adapters.storage import open_store
+from bao_backup.adapters.storage.object_store import download as downloading
 from bao_backup.adapters.storage.object_store import ranges
 from bao_backup.adapters.storage.object_store.ranges import MAX_RANGES, RANGE_BYTES, RangedRead
 from bao_backup.core.documents.target import Target
@@ -48,8 +49,8 @@ def is_range(request):
     return wanted != PROBE and not wanted.endswith("-")
 
 
-def store_at(server):
-    target = Target(bucket="b", endpoint=server.url, use_path_style=True, max_retries=0)
+def store_at(server, max_retries=0):
+    target = Target(bucket="b", endpoint=server.url, use_path_style=True, max_retries=max_retries)
     return open_store(target, {"accessKeyId": "a", "secretAccessKey": "b"})
 
 
@@ -102,10 +103,38 @@ def test_an_object_that_is_replaced_between_two_ranges_raises_object_changed(sta
         download(server)
 
 
-def test_a_store_that_throttles_every_range_is_read_in_one_stream_in_the_end():
-    with HttpServer(lambda request: HttpResponse(503) if is_range(request) else serve(request)) as server:
+@pytest.mark.parametrize("status", [429, 503])
+def test_one_refused_range_is_not_retried_and_the_read_goes_on_in_one_stream(status):
+    """If the store limits its connections, another program's upload needs the others."""
+    once = threading.Semaphore()
+
+    def answer(request):
+        return HttpResponse(status) if is_range(request) and once.acquire(blocking=False) else serve(request)
+
+    with HttpServer(answer) as server:
+        assert b"".join(read_after_probe(store_at(server, max_retries=3))) == BODY
+    wanted = [request.headers.get("range", "") for request in server.requests]
+    assert len(set(wanted)) == len(wanted)
+    assert sum(text.endswith("-") for text in wanted) == 1
+    assert sum(map(is_range, server.requests)) < 2 * MAX_RANGES
+
+
+def test_a_read_returns_to_ranges_after_a_failure_that_follows_steady_progress(monkeypatch):
+    monkeypatch.setattr(downloading, "STEADY_BYTES", MIB)
+    once = threading.Semaphore()
+    probed_again = threading.Event()
+
+    def answer(request):
+        if not is_range(request):
+            return serve(request)
+        start, last = map(int, re.findall(r"\d+", request.headers["range"]))
+        if start == last:
+            probed_again.set()
+        return HttpResponse(503) if start < 16 * MIB and once.acquire(blocking=False) else serve(request)
+
+    with HttpServer(answer) as server:
         assert download(server) == BODY
-    assert any(map(is_range, server.requests))
+        assert probed_again.wait(30)
 
 
 def test_a_range_that_ends_early_is_read_again():
@@ -161,7 +190,7 @@ class Source:
         self._read = 0
         self._earlier = set(threading.enumerate())
         self._seconds = seconds_per_chunk
-        self.chunks = RangedRead(self._read_range, 0, 1 << 34, 0).chunks(self._stream())
+        self.chunks = RangedRead(self._read_range, 0, 1 << 34).chunks(self._stream())
 
     def _stream(self):
         while True:

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from email.utils import format_datetime
 from functools import partial
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 from urllib.parse import quote
 
 from obstore.store import AzureStore
@@ -49,6 +49,10 @@ from bao_backup.core.storage.providers.azure import AZURE
 from bao_backup.core.storage.settings import LockMode, check_key_unaltered
 from bao_backup.net.client import Client
 from bao_backup.net.tls import create_tls_context
+
+if TYPE_CHECKING:
+    # The library has this type only for type checkers.
+    from obstore.store import RetryConfig
 
 #: The library would encrypt backups with this key, and they would be unreadable without it.
 INTERFERING_VARIABLES = ("AZURE_ENCRYPTION_KEY",)
@@ -118,21 +122,25 @@ def open_azure(
     login = AzureCredentialProvider(
         _credential_fetcher(current_identity, location, ca_certificates, translator, target.proxy), translator
     )
-    with translator.translate_errors("open"):
-        store = AzureStore(
-            target.bucket,
-            config={
-                "account_name": account.name,
-                "endpoint": account.url,
-                "msi_endpoint": BLACKHOLE_METADATA_URL,
-                "use_emulator": False,
-                "skip_signature": False,
-            },
-            client_options=client_options(target, account.url, ca_certificates),
-            retry_config=retry_options(target),
-            # With an explicit provider, the library ignores credentials in the environment.
-            credential_provider=login,
-        )
+
+    def connect(retries: RetryConfig) -> AzureStore:
+        with translator.translate_errors("open"):
+            return AzureStore(
+                target.bucket,
+                config={
+                    "account_name": account.name,
+                    "endpoint": account.url,
+                    "msi_endpoint": BLACKHOLE_METADATA_URL,
+                    "use_emulator": False,
+                    "skip_signature": False,
+                },
+                client_options=client_options(target, account.url, ca_certificates),
+                retry_config=retries,
+                # With an explicit provider, the library ignores credentials in the environment.
+                credential_provider=login,
+            )
+
+    store = connect(retry_options(target))
     client = create_http_client(
         target, partial(create_tls_context, ca_certificates, unverified=target.insecure_skip_verify)
     )
@@ -145,6 +153,7 @@ def open_azure(
         # The blocks of a killed upload cannot be listed or removed. Azure removes them after a week.
         sweep=lambda _prefix, _abandoned_after: 0,
         delete_if_unchanged=lambda stored: _delete_blob(requests, stored.key, stored.etag),
+        connect=connect,
         list_page=partial(_list_page, requests),
         validate_key=lambda key: check_key_unaltered(key, AZURE.traits.altered_key_pattern),
         lock=partial(_lock_blob, requests),

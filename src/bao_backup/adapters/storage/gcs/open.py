@@ -8,6 +8,7 @@ import os
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
 from functools import cache, partial
+from typing import TYPE_CHECKING
 from urllib.parse import quote, urlencode
 
 from obstore.store import GCSStore
@@ -43,6 +44,10 @@ from bao_backup.core.errors.storage import ObjectChangedError
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
 from bao_backup.net.tls import create_tls_context
+
+if TYPE_CHECKING:
+    # The library has this type only for type checkers.
+    from obstore.store import RetryConfig
 
 DEFAULT_ENDPOINT = "https://storage.googleapis.com"
 #: The library would look for a key in these variables, and fail without one.
@@ -141,14 +146,18 @@ def open_gcs(
         f"log in to {location}", partial(create_tls_context, ca_certificates), translator, target.proxy
     )
     login = GoogleCredentialProvider(lambda: fetch_token(current_identity(), context), translator)
-    with translator.translate_errors("open"):
-        store = GCSStore(
-            target.bucket,
-            config={"base_url": endpoint, "skip_signature": False},
-            client_options=client_options(target, endpoint, ca_certificates),
-            retry_config=retry_options(target),
-            credential_provider=login,
-        )
+
+    def connect(retries: RetryConfig) -> GCSStore:
+        with translator.translate_errors("open"):
+            return GCSStore(
+                target.bucket,
+                config={"base_url": endpoint, "skip_signature": False},
+                client_options=client_options(target, endpoint, ca_certificates),
+                retry_config=retries,
+                credential_provider=login,
+            )
+
+    store = connect(retry_options(target))
     tls_context = cache(partial(create_tls_context, ca_certificates, unverified=target.insecure_skip_verify))
     client = GcsClient(endpoint, login, translator, target, tls_context)
     uploads = GcsUploads(client)
@@ -171,6 +180,7 @@ def open_gcs(
         translator,
         sweep=lambda _prefix, _abandoned_after: 0,
         delete_if_unchanged=uploads.delete,
+        connect=connect,
         list_page=partial(_list_page, client),
         describe=describe,
         exempt=partial(exempt, client._replace(login=hold_login, translator=hold_translator)),

@@ -2,7 +2,7 @@
 
 import time
 from collections import deque
-from collections.abc import Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from typing import TYPE_CHECKING
 
 import obstore
@@ -21,28 +21,37 @@ from bao_backup.core.storage.settings import MIB, MIN_RANGED_BYTES
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
     from obstore import GetOptions, GetResult
+    from obstore.store import ObjectStore
 
 #: The limit on consecutive attempts that make no progress.
 MAX_READ_ATTEMPTS = 3
 
 #: Bytes of each chunk.
 CHUNK_BYTES = MIB
+#: An attempt that fails before it has read this much may have taken too many connections.
+STEADY_BYTES = 64 * MIB
 
 
 class ObjectDownload:
     """A resumable download of one object. Tracks its ETag and the bytes received."""
 
     def __init__(
-        self, key: str, etag: str | None, small_objects: SmallObjects, translator: ErrorTranslator
+        self,
+        key: str,
+        etag: str | None,
+        small_objects: SmallObjects,
+        translator: ErrorTranslator,
+        range_client: Callable[[], ObjectStore],
     ) -> None:
         self._key = key
         self._etag = etag
         self._small_objects = small_objects
         self._translator = translator
+        self._range_client = range_client
         self._doing = translator.format_action("read", key)
         self._offset = 0
         self._size: int | None = None
-        self._failures = 0
+        self._may_use_ranges = True
 
     def chunks(self, target: Target) -> Iterator[bytes]:
         """Yield the object's chunks, resuming after transient errors. Raises StorageError."""
@@ -54,7 +63,7 @@ class ObjectDownload:
                     self._offset += len(chunk)
                     yield chunk
             except StorageError as error:
-                self._failures += 1
+                self._may_use_ranges = self._offset - start_offset >= STEADY_BYTES
                 attempts = 1 if self._offset > start_offset else attempts + 1
                 if not (error.transient and self._etag) or attempts >= MAX_READ_ATTEMPTS:
                     raise
@@ -65,27 +74,28 @@ class ObjectDownload:
 
         Records the object's ETag and size. Without an ETag, ranges could come from different versions.
         """
-        result = self._get(self._offset, {"range": {"offset": self._offset}} if self._offset else {})
+        options: GetOptions = {"range": {"offset": self._offset}} if self._offset else {}
+        result = self._get(self._small_objects.client, self._offset, options)
         self._etag = normalize_etag(result.meta["e_tag"]) or self._etag
         self._size = size = result.meta["size"]
         stream = self._stream(result, size)
-        if self._etag is None or size - self._offset < MIN_RANGED_BYTES:
+        if self._etag is None or size - self._offset < MIN_RANGED_BYTES or not self._may_use_ranges:
             return stream
         # Only loaded for large objects.
         from bao_backup.adapters.storage.object_store.ranges import RangedRead  # noqa: PLC0415
 
-        return RangedRead(self._read_range, self._offset, size, self._failures).chunks(stream)
+        return RangedRead(self._read_range, self._offset, size).chunks(stream)
 
     def _read_range(self, start: int, end: int) -> deque[bytes]:
         with self._translator.translate_errors("read", self._key):
-            result = self._get(start, {"range": (start, end)})
+            result = self._get(self._range_client(), start, {"range": (start, end)})
         return deque(self._stream(result, end))
 
-    def _get(self, start: int, options: GetOptions) -> GetResult:
+    def _get(self, client: ObjectStore, start: int, options: GetOptions) -> GetResult:
         """Request bytes from `start` on. The request fails if the object no longer has the expected ETag."""
         if self._etag is not None:
             options["if_match"] = self._etag
-        result = obstore.get(self._small_objects.client, self._key, options=options)
+        result = obstore.get(client, self._key, options=options)
         etag = normalize_etag(result.meta["e_tag"])
         if None not in (self._etag, etag) and etag != self._etag:
             raise ObjectChangedError(self._doing, "the object was replaced while it was being read")

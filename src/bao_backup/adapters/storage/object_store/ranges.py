@@ -31,16 +31,12 @@ class RangedRead:
         read_range: returns the chunks from a start to an end, or raises StorageError.
         start: the first byte to read.
         size: the size of the object.
-        failures: the number of failed attempts. Each halves the number of connections.
     """
 
-    def __init__(
-        self, read_range: Callable[[int, int], deque[bytes]], start: int, size: int, failures: int
-    ) -> None:
+    def __init__(self, read_range: Callable[[int, int], deque[bytes]], start: int, size: int) -> None:
         self._read_range = read_range
         self._start = self._offset = start
         self._size = size
-        self._max_ranges = MAX_RANGES >> failures
         self._started = time.monotonic()
 
     def chunks(self, stream: Generator[bytes]) -> Iterator[bytes]:
@@ -84,7 +80,7 @@ class RangedRead:
             return 1
         speed = (self._offset - self._start) / (time.monotonic() - self._started)
         share = MAX_RANGES // len(_running | {self})
-        return max(min(int(speed * MAX_SECONDS_AHEAD / RANGE_BYTES), self._max_ranges, share), 1)
+        return max(min(int(speed * MAX_SECONDS_AHEAD / RANGE_BYTES), share), 1)
 
     def _request(self, start: int, length: int) -> Future[deque[bytes]]:
         return start_in_background(partial(self._read_range, start, min(start + length, self._size)))

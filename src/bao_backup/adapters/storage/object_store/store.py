@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
-from functools import partial
+from functools import cache, partial
 from typing import TYPE_CHECKING, NamedTuple
 
 import obstore
@@ -39,7 +39,7 @@ from bao_backup.net.proxy import parse_proxy
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
     from obstore import ObjectMeta, PutResult
-    from obstore.store import ObjectStore
+    from obstore.store import ObjectStore, RetryConfig
 
 #: Objects on each page of a listing.
 PAGE_SIZE = 1000
@@ -67,6 +67,8 @@ class ObjectStoreHandle(NamedTuple):
     delete_if_unchanged: Callable[[Stored], None]
     #: Gets a page of a listing by its token (see `pages`), if the library cannot read the keys.
     list_page: Callable[[str, str], ListingPage]
+    #: Returns a new client like `client`, with other retry options.
+    connect: Callable[[RetryConfig], ObjectStore]
     #: Returns the key, or raises ConfigurationError if it is invalid or this store would alter it.
     validate_key: Callable[[str], str] = check_key
     #: Fetches a short page of a folder after a key. obstore always requests a full page.
@@ -114,6 +116,8 @@ class CloudStore:
         class_attribute = {"Storage-Class": target.storage_class} if target.storage_class else {}
         self._attributes = {**class_attribute, **target.metadata} or None
         self._small_objects = SmallObjects(handle.client, handle.translator, self._attributes, target)
+        # Retries of ranges would hide refusals, and crowd out the uploads of other programs.
+        self._range_client = cache(lambda: handle.connect({"max_retries": 0}))
 
     @property
     def location(self) -> str:
@@ -390,7 +394,8 @@ class CloudStore:
     def _read(self, key: str, etag: str | None) -> Iterator[bytes]:
         """Yield an object's chunks. If it is archived, add the command that thaws it to the error."""
         try:
-            yield from ObjectDownload(key, etag, self._small_objects, self._translator).chunks(self._target)
+            download = ObjectDownload(key, etag, self._small_objects, self._translator, self._range_client)
+            yield from download.chunks(self._target)
         except ObjectArchivedError as error:
             if self._tiers is None:
                 raise

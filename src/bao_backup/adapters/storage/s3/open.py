@@ -71,7 +71,7 @@ from bao_backup.ports import Store
 
 if TYPE_CHECKING:
     # The library has these types only for type checkers.
-    from obstore.store import S3Config, S3Credential
+    from obstore.store import RetryConfig, S3Config, S3Credential
 
     from bao_backup.adapters.storage.s3.deletes import S3Deleter
 
@@ -155,13 +155,13 @@ def _open_in_region(
         _credential_fetcher(current_identity, target, ca_certificates, translator), translator
     )
 
-    def connect(config: S3Config) -> S3Store:
+    def connect(config: S3Config, retries: RetryConfig | None = None) -> S3Store:
         with translator.translate_errors("open"):
             return S3Store(
                 target.bucket,
                 config=config,
                 client_options=client_options(target, url, ca_certificates),
-                retry_config=retry_options(target),
+                retry_config=retries or retry_options(target),
                 # With an explicit provider, the library ignores variables such as AWS_SESSION_TOKEN.
                 credential_provider=keys,
             )
@@ -200,6 +200,7 @@ def _open_in_region(
         sweep=UnfinishedUploads(requests, target).sweep,
         delete_if_unchanged=lambda stored: create_deleter().delete_if_unchanged(stored),
         list_page=partial(_list_page, requests, target),
+        connect=partial(connect, config),
         short_page=partial(_list_short_page, requests, target),
         lock=locks.after_upload,
         verify_encryption=partial(_verify_encryption, requests, target, str(sse)) if sse else None,
