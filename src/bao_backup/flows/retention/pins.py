@@ -43,7 +43,7 @@ def pin_backup(store: Store, backup: StoredBackup, until: datetime, body: bytes)
     try:
         # Retention deletes the receipt and then checks for pins, so in a race one side always sees the other.
         store.head(receipt_key(backup.key))
-        # `discard` deletes the snapshot first. After this wait, it has done so, or will see the pin.
+        # `discard` deletes the snapshot first. After this wait, it has begun that, or will see the pin.
         time.sleep(MAX_LOOK_AGE)
         store.head(backup.key)
     except ObjectNotFoundError:
