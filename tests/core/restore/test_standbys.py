@@ -155,7 +155,7 @@ def test_restore_changes_list_the_differing_policies_mounts_and_cluster_identity
     """Changed, added and removed records all count, including those in namespaces."""
 
     def records(values):
-        return [Record(key.encode(), 1, value, encrypted=True) for key, value in sorted(values.items())]
+        return [Record(key.encode(), value, encrypted=True) for key, value in sorted(values.items())]
 
     same = {"sys/policy/same": b"1", f"logical/{'1' * 36}/x": b"1"}
     before = same | {"sys/policy/changed": b"1", "namespaces/n/sys/policy/added": b"1"}

@@ -23,7 +23,7 @@ Side = Mapping[str, int]
 def stream(side: Side) -> Iterator[Record]:
     """Yield the side's records sorted by key, as in a snapshot."""
     for key, number in sorted(side.items()):
-        yield Record(key.encode(), 40, b"%016d" % abs(number), number > 0)
+        yield Record(key.encode(), b"%016d" % abs(number), number > 0)
 
 
 def compare(server: Side, backup: Side, before: Side | None = None) -> RecordComparison:
@@ -208,8 +208,8 @@ def test_a_missing_secret_whose_path_resembles_a_server_managed_one_counts_as_lo
     assert compare(SAME, SAME | {f"logical/{U}/{path}": 9}).backup_lost == 1
 
 
-def test_records_with_equal_digests_differ_by_size_but_not_by_the_encrypted_flag() -> None:
-    one, longer = Record(b"l/a", 40, bytes(16), encrypted=True), Record(b"l/a", 41, bytes(16), encrypted=True)
+def test_records_differ_by_their_value_but_not_by_the_encrypted_flag() -> None:
+    one, longer = Record(b"l/a", bytes(40), encrypted=True), Record(b"l/a", bytes(41), encrypted=True)
     assert compare_records([one], [longer]).backup_held == 0
     assert compare_records([one], [one._replace(encrypted=False)]).backup_held == 1
 
@@ -358,7 +358,7 @@ def test_compare_records_reads_its_three_streams_in_step_and_to_their_ends() -> 
         for number in range(count):
             read[name] += 1
             assert max(read.values()) - min(read.values()) <= 2 or read[name] > 50
-            yield Record(b"%03d" % number, 1, b"x", encrypted=False)
+            yield Record(b"%03d" % number, b"x", encrypted=False)
 
     compare_records(counted("server", 50), counted("backup", 50), counted("before", 70))
     assert read == {"server": 50, "backup": 50, "before": 70}

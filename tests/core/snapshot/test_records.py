@@ -1,6 +1,6 @@
 """Streaming a snapshot's records: the result does not depend on the pieces, and memory stays bounded."""
 
-import hashlib
+import gzip
 import random
 import struct
 import tracemalloc
@@ -12,9 +12,10 @@ from hypothesis import strategies as st
 from tests.core.snapshot.archives import GENUINE, MOUNT, archive_of, cut, parts, records_of, state_of
 
 from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError
+from bao_backup.core.snapshot.entries import MAX_ENTRY_BYTES
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.record_format import MAX_KEY_BYTES, MAX_RECORD_BYTES
-from bao_backup.core.snapshot.records import MAX_UNHASHED_BYTES, Record, RecordParser, read_records
+from bao_backup.core.snapshot.records import Record, read_records
 from bao_backup.core.snapshot.writer import build_archive, varint
 
 MIB = 1 << 20
@@ -24,19 +25,14 @@ ENCRYPTED = b"\0\0\0\1\2" + bytes(28)
 def record(key: bytes, value: bytes) -> Record:
     """Return the expected record, computed independently of the product."""
     encrypted = len(value) >= 33 and value[0] == 0 and value[4] in (1, 2)
-    digest = value if len(value) <= MAX_UNHASHED_BYTES else hashlib.blake2b(value, digest_size=16).digest()
-    return Record(key, len(value), digest, encrypted)
+    return Record(key, value, encrypted)
 
 
 def parse(state: bytes, sizes: Iterable[int] = ()) -> list[Record]:
     """Return the records of a `state.bin`, fed in pieces of these sizes and then the rest at once."""
-    parser, found = RecordParser(), []
-    for piece in cut(state, sizes):
-        parser.feed(piece)
-        found += parser.drain()
-    parser.finish()
-    assert parser.drain() == []
-    return found
+    stored = gzip.compress(gzip.decompress(archive_of(parts(state).items())), compresslevel=0)
+    state_start = stored.index(b"state.bin") + 512  # after its tar header
+    return list(read_records(cut(stored, [state_start, *sizes])))
 
 
 def archive(records: dict[bytes, bytes]) -> bytes:
@@ -57,7 +53,7 @@ def test_all_records_of_a_real_snapshot_are_read_whatever_the_piece_size(size: i
     reader = ArchiveReader(on_key=lambda key, length: counted.append((key, length)))
     reader.feed(data)
     assert len(found) == reader.finish().inventory.entries == 95
-    assert [(each.key, each.size) for each in found] == counted
+    assert [(each.key, len(each.value)) for each in found] == counted
     assert sum(each.encrypted for each in found) == 91
 
 
@@ -124,7 +120,7 @@ def test_only_values_in_the_barriers_format_are_marked_as_encrypted() -> None:
     assert [each.encrypted for each in found] == [True, True, False, False, False, False]
 
 
-def test_a_value_spanning_many_pieces_is_hashed_and_the_next_record_is_found() -> None:
+def test_a_value_spanning_many_pieces_is_read_whole_and_the_next_record_is_found() -> None:
     long_value = random.Random(1).randbytes(3 * MIB)
     records = {b"a": long_value, b"b": b"next"}
     expected = [record(key, value) for key, value in records.items()]
@@ -156,7 +152,7 @@ def test_a_state_bin_that_ends_inside_a_record_is_refused_despite_a_valid_digest
 @pytest.mark.parametrize(
     "state",
     [
-        pytest.param(b"\0\0", id="a record without a key"),
+        pytest.param(b"\0\0\0", id="a record without a key"),
         pytest.param(b"\x02\x0a\x00", id="an empty key"),
         pytest.param(b"\x05\x0b\x01k\x12\x00", id="another tag for the key"),
         pytest.param(b"\x05\x0a\x01k\x1a\x00", id="another tag for the value"),
@@ -169,7 +165,7 @@ def test_a_state_bin_that_ends_inside_a_record_is_refused_despite_a_valid_digest
         ),
         pytest.param(varint(MAX_RECORD_BYTES + 1) + b"\x0a\x01k", id="a record that no server reads"),
         pytest.param(b"\xff" * 40, id="a number without end"),
-        pytest.param(b"{}" * 30, id="something else"),
+        pytest.param(b"{}" * 100, id="something else"),
     ],
 )
 def test_a_malformed_record_is_refused_whether_fed_whole_or_byte_by_byte(state: bytes) -> None:
@@ -209,7 +205,6 @@ def test_arbitrary_bytes_give_the_same_records_or_error_however_they_are_split(
 # --- memory -------------------------------------------------------------------------------------
 
 LARGE: dict[str, Callable[[], Iterator[tuple[bytes, bytes]]]] = {
-    "a value of 64 MiB": lambda: iter([(MOUNT + b"a", bytes(64 * MIB))]),
     "values of 4 MiB": lambda: ((MOUNT + b"%02d" % number, bytes(4 * MIB)) for number in range(16)),
     "keys as long as they may be": lambda: (
         (struct.pack(">I", number) * 8192, b"v") for number in range(400)
@@ -219,7 +214,7 @@ LARGE: dict[str, Callable[[], Iterator[tuple[bytes, bytes]]]] = {
 
 
 @pytest.mark.parametrize("name", LARGE)
-def test_huge_values_long_keys_or_many_records_are_read_within_16_mib_of_memory(name: str) -> None:
+def test_large_values_long_keys_or_many_records_are_read_within_16_mib_of_memory(name: str) -> None:
     """The archive is fed as one chunk, which may inflate to a thousand times its size."""
     packed = b"".join(build_archive(LARGE[name], level=9))
     count = 0
@@ -252,9 +247,15 @@ def test_a_flood_of_identical_records_is_refused_as_unsorted_within_16_mib_of_me
     assert peak < 16 * MIB, f"{peak:,}"
 
 
-@pytest.mark.parametrize("size", [MAX_UNHASHED_BYTES - 1, MAX_UNHASHED_BYTES, MAX_UNHASHED_BYTES + 1])
-def test_values_near_the_hashing_threshold_give_different_records_if_the_last_byte_differs(size):
-    """Splitting the input into pieces does not change the record."""
-    value = random.Random(size).randbytes(size - 1)
-    one, other = (state_of({b"a": value + end}.items()) for end in (b"1", b"2"))
-    assert parse(one) == parse(one, [70_000] * 7) != parse(other)
+def test_a_record_above_the_limit_for_decrypting_is_read_in_about_twice_its_size():
+    """A server's `max_entry_size` has no such limit, and its restore must still be confirmed."""
+    size = MAX_ENTRY_BYTES + 1
+    packed = b"".join(build_archive([(b"a", bytes(size)), (b"b", b"next")], level=1))
+    tracemalloc.start()
+    try:
+        sizes = [len(each.value) for each in read_records([packed])]
+        peak = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert sizes == [size, 4]
+    assert peak < 2 * size + 16 * MIB, f"{peak:,}"

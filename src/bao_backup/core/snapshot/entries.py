@@ -1,7 +1,4 @@
-"""Reads the records of a snapshot with their values, from a stream of `state.bin`.
-
-For callers that decrypt values. To compare records, use `records`, which only needs their digests.
-"""
+"""Reads the records of a snapshot with their values, from a stream of `state.bin`."""
 
 from typing import NamedTuple
 
@@ -18,14 +15,15 @@ from bao_backup.core.snapshot.tar import READING_ARCHIVE
 #: A storage path, and its value. A plain tuple, since there are millions of them.
 Entry = tuple[bytes, bytes]
 
-#: The size limit of a value, which is held in memory. Servers accept 1 MiB by default (`max_entry_size`).
+#: The default limit of a record, which is held in memory. Servers accept 1 MiB by default (`max_entry_size`).
 MAX_ENTRY_BYTES = 64 << 20
 
 
 class EntryReader:
     """Parses `state.bin` in pieces of any size. Buffers at most one incomplete record."""
 
-    def __init__(self) -> None:
+    def __init__(self, max_bytes: int = MAX_ENTRY_BYTES) -> None:
+        self._max_bytes = max_bytes
         self._buffer: list[bytes] = []
         self._buffer_size = 0
         #: The full size of the buffered record, including its length prefix. 0 if not known yet.
@@ -112,9 +110,9 @@ class EntryReader:
 
         `expected_size` is its full size, or 0 if unknown.
         """
-        if expected_size > MAX_ENTRY_BYTES:
+        if expected_size > self._max_bytes:
             raise ArchiveError(
-                READING_ARCHIVE, f"state.bin has a record of more than {MAX_ENTRY_BYTES >> 20} MiB"
+                READING_ARCHIVE, f"state.bin has a record of more than {self._max_bytes >> 20} MiB"
             )
         self._buffer = [partial]
         self._buffer_size = len(partial)

@@ -289,11 +289,7 @@ def _count_witness(counts: list[int], record: Record | None, *, held: bool) -> N
 
 
 def _same_value(first: Record | None, second: Record | None) -> bool:
-    return (
-        first is not None
-        and second is not None
-        and (first.size, first.digest) == (second.size, second.digest)
-    )
+    return first is not None and second is not None and first.value == second.value
 
 
 def _merge_by_key(

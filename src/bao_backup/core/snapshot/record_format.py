@@ -5,8 +5,8 @@
 the barrier: its key's term (4 bytes, big-endian), a version byte 1 or 2, a nonce of 12 bytes,
 the cipher text, a tag of 16 bytes (`barrier_aes_gcm.go`).
 
-Three readers share this: `inventory` counts, `records` digests values, `entries` holds them. Each has its own
-loop, because a function call for each record would double the time.
+Two readers share this: `inventory` counts records, and `entries` returns them. Each has its own loop, because
+a function call for each record would double the time.
 """
 
 from bao_backup.core.errors.verification import ArchiveError
