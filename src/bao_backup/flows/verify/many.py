@@ -18,7 +18,7 @@ from bao_backup.flows.verify.verdicts import VerifiedBackup, failed_verdict
 
 #: The most bytes of backups that are worked on at a time. Each is in memory up to twice: as it was read, and
 #: as it is unpacked or sent.
-MAX_OVERLAPPING_BYTES = 48 * MIB
+MAX_OVERLAPPING_BYTES = 60 * MIB
 
 
 class DeferredError(Exception):
