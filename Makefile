@@ -69,22 +69,22 @@ test: $(INSTALLED)
 	@$(BIN)/python -m tests.harness.build --quick
 	@$(BIN)/$(QUICK_TESTS)
 
-# The quick tests once more, on the Python that the image and the Debian package ship. It comes with the servers.
+# "make test" on the Python that the image and the Debian package ship. It comes with the servers.
 test-newest: servers
 	@python="$$($(BIN)/python -c 'from tests.harness import build; print(build.binary("python3"))')" \
-	  && $(MAKE) --no-print-directory VENV=$(NEWEST) PYTHON="$$python" $(NEWEST)/.installed
-	$(NEWEST)/bin/$(QUICK_TESTS)
+	  && $(MAKE) --no-print-directory VENV=$(NEWEST) PYTHON="$$python" OPTIONS="--run-name=$@ $(OPTIONS)" test
 
 # Five parts run at once, so that no core idles while tests wait. The parts that wait most come first. The last
 # ones can start while the servers are being installed; the others start as slots become free.
-REST := test-node test-operator test-servers test-fast test-install test-newest lint
+REST := test-node test-operator test-servers test-fast test-newest test-install lint
 
 OF_REPEATS := "repeats, which \"make test-all\" runs."
 
-# Every part runs, even if another fails. A part that passes leaves a file, and the last line names the others.
-test-all test-ci: FIRST := test
+# The quick tests on a second Python are a repeat, so test-ci runs them only in test-newest.
+test-all: FIRST := test
 test-all test-ci: export TESTS_DEMAND_MINIO := 1
 test-ci: NO_REPEATS = --no-repeats='$$PASSED/repeats'
+# Every part runs, even if another fails. A part that passes leaves a file, and the last line names the others.
 test-all test-ci test-rest: packages $(INSTALLED)
 	@export PASSED="$$(mktemp -d)"; \
 	$(SIDE_BY_SIDE) --keep-going PART="--part=rest $(NO_REPEATS)" $(addprefix passed-,$(FIRST) $(REST)); \

@@ -14,7 +14,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from tests.harness import environment
+from tests.harness import environment, tuning
 
 OF_SYSTEM = ("/var/lib/bao-backup", "/etc/bao-backup")
 IN_HOME = (
@@ -138,10 +138,9 @@ def with_own_state(variables):
 
 
 def with_test_settings(variables):
-    """Return `variables` plus the settings that make a program measure coverage or fork its runs."""
-    settings = {
-        name: value for name, value in os.environ.items() if name.startswith(("COVERAGE_", FORKED_RUNS))
-    }
+    """Return `variables` plus the settings that make a program measure coverage, fork runs or save time."""
+    prefixes = ("COVERAGE_", FORKED_RUNS, *tuning.GO_VARIABLES)
+    settings = {name: value for name, value in os.environ.items() if name.startswith(prefixes)}
     return {**settings, **variables}
 
 

@@ -80,6 +80,7 @@ def test_make_test_ci_prints_the_total_of_omitted_repeats_and_test_all_does_not(
 @pytest.mark.parametrize(("target", "demanded"), [("test", ""), ("test-all", "1"), ("test-ci", "1")])
 def test_make_test_all_and_test_ci_set_tests_demand_minio_but_make_test_does_not(tmp_path, target, demanded):
     """The variable TESTS_DEMAND_MINIO tells the quick tests that MinIO is required."""
-    recipes = "packages:\n\t@true\ntest:\n\t@echo $$TESTS_DEMAND_MINIO"
-    done = run_make(tmp_path, recipes, target, "REST=", variables={"TESTS_DEMAND_MINIO": ""})
-    assert (done.returncode, done.stdout.strip()) == (0, demanded), done.stderr
+    recipes = "servers packages:\n\t@true\ntest test-newest:\n\t@echo $$TESTS_DEMAND_MINIO"
+    variables = {"TESTS_DEMAND_MINIO": ""}
+    done = run_make(tmp_path, recipes, "--silent", target, "REST=test-newest", variables=variables)
+    assert (done.returncode, set(done.stdout.splitlines())) == (0, {demanded}), done.stderr

@@ -4,6 +4,7 @@ import itertools
 
 import pytest
 from tests.fakes.cloud_tools import SHELLS
+from tests.harness.fixtures import repeated
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, VAULT, program
 from tests.servers.policies.site import ADMINISTRATOR, Printed, administrator, by_secret
@@ -46,7 +47,7 @@ POLICIES = {
 LOGINS = {"approle": ("role", {}), "userpass": ("users", {"password": "theirs"}), "ldap": ("users", {})}
 
 
-@pytest.fixture(scope="module", params=[OPENBAO, VAULT])
+@pytest.fixture(scope="module", params=[OPENBAO, repeated(VAULT)])
 def server(request, tmp_path_factory, authority):
     with RaftCluster(tmp_path_factory.mktemp("foreign"), program(request.param), authority=authority) as one:
         yield one
