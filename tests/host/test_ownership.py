@@ -259,6 +259,18 @@ def test_init_as_root_lets_the_service_read_the_document(command, world, server,
 @pytest.mark.system
 @as_root
 @pytest.mark.parametrize(("owner", "mode"), [(USER, 0o700), (0, 0o750)])
+def test_key_generate_as_root_lets_the_service_read_the_key(command, theirs, owner, mode):  # noqa: F811
+    os.chown(theirs, owner, GROUP)
+    theirs.chmod(mode)
+    key = theirs / "secrets" / "backup-signing" / "signing.key"
+    assert command("key", "generate", str(key.with_suffix("")), config=None).code == 0
+    assert readable_by_service(key)
+    assert key.stat().st_mode & 0o027 == 0
+
+
+@pytest.mark.system
+@as_root
+@pytest.mark.parametrize(("owner", "mode"), [(USER, 0o700), (0, 0o750)])
 @pytest.mark.usefixtures("server")
 def test_check_as_root_warns_if_the_service_cannot_read_a_secret(command, world, theirs, owner, mode):  # noqa: F811
     """Running the command in the warning makes the secret readable."""

@@ -18,7 +18,6 @@ from bao_backup.adapters.keys.ed25519 import generate_key
 def public(command: Command, world: World) -> str:
     """The public key of a new signing key pair, whose private key is in the Secret `signing`."""
     secret = world.folder / "secrets" / "signing"
-    secret.mkdir()
     answer = command("key", "generate", str(secret / "signing"), config=None)
     assert answer.code == 0
     return answer.out.strip()
@@ -39,14 +38,14 @@ def test_key_generate_does_not_print_the_private_key(command: Command, tmp_path:
     assert (answer.code, private in answer.out + answer.err) == (0, False)
 
 
-def test_key_generate_exits_1_and_does_not_overwrite_an_existing_key(
-    command: Command, tmp_path: Path
-) -> None:
+@pytest.mark.parametrize("name", ["mine.key", "mine.pub"])
+def test_key_generate_exits_1_and_writes_nothing_if_one_of_its_files_exists(command, tmp_path, name):
     """An overwritten private key could never sign again."""
-    (tmp_path / "mine.key").write_text("precious")
+    (tmp_path / name).write_text("precious")
     answer = command("key", "generate", str(tmp_path / "mine"), config=None)
-    assert (answer.code, (tmp_path / "mine.key").read_text()) == (1, "precious")
-    assert "file exists" in answer.error_line
+    files = {file.name: file.read_text() for file in tmp_path.glob("mine.*")}
+    assert (answer.code, files) == (1, {name: "precious"})
+    assert "already exists" in answer.error_line
 
 
 @pytest.mark.usefixtures("server")

@@ -102,9 +102,8 @@ NEW_SIGNING_KEY = """
 
 The safe does not contain the private signing key. A new host needs a new key:
 
-1. Create the folder `secrets/NAME` on the host, where `NAME` is the name in `signing.secretRef`. Run
-   `bao-backup key generate signing` in that folder. Give the folder and its files the same group and
-   permissions as the others in `secrets`.
+1. In the folder of the host's configuration, run `bao-backup key generate secrets/NAME/signing`, where `NAME`
+   is the name in `signing.secretRef`.
 2. If the host's configuration has `trustedKeys`, add the printed public key. **Keep the old public keys**,
    because they verify the earlier backups.
 3. If the lost host may be compromised, assume that its signing key was stolen. Set that key's `notAfter` to a

@@ -59,11 +59,11 @@ def identities_for_the_other_pages(reader):
 
 
 @cue(how_to("signing"), "bao-backup key generate")
-def the_signing_secret(reader):
-    """Save the new signing key as a Secret, which outside Kubernetes is a folder."""
+def the_public_key(reader):
+    """Give the reader's later commands the new public key."""
     yield
     site = reader.site
-    site.write("secrets/backup-signing/signing.key", (site.folder / "signing.key").read_text())
+    site.write("signing.pub", (site.folder / "secrets/backup-signing/signing.pub").read_text())
     site.examples[r"MCow\S+="] = (site.folder / "signing.pub").read_text().splitlines()[1]
 
 

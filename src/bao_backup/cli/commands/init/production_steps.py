@@ -27,7 +27,7 @@ _OWN_LOGIN = (
     "These commands and cron use your own cloud login if you have one, but the service does not. To use only"
     f" the machine's identity, put {USER_LOGIN_VARIABLE}=false in front of each command."
 )
-_SIGNING_KEY_SECTION = '"Replace the lost host\'s signing key" in the manual'
+_SIGNING_KEY_SECTION = '"Change the key" under "Signed backups" in the manual'
 _CRON_LIMITS = "which needs plain cron schedules and goes by this machine's time zone"
 
 
