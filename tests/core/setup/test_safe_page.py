@@ -130,7 +130,8 @@ def test_with_another_seal_a_secret_is_restored_straight_from_the_store(seal):
 def test_the_page_gets_python_with_the_commands_of_the_manual():
     """A recovery host may have neither the manual nor a Python that is new enough."""
     [install] = [block.text for block in blocks_of(pages()[1]) if block.heading == "Install bao-backup"]
-    get_python, *_ = blocks_of((ROOT / "docs/start/get-python.md").read_text())
+    blocks = blocks_of((ROOT / "docs/start/get-python.md").read_text())
+    get_python = next(block for block in blocks if block.heading == "For the service")
     assert install.startswith(get_python.text)
 
 
@@ -164,7 +165,7 @@ def test_the_page_has_at_most_1600_words_and_keeps_the_warning_about_the_safety_
 
 def test_only_a_site_that_signs_reads_of_signing():
     assert not re.search(r"sign(ing|ed|ature)|trustedKeys", "".join(pages()))
-    assert "key generate signing" in pages(signs=True)[1]
+    assert "key generate secrets/NAME/signing" in pages(signs=True)[1]
 
 
 @pytest.mark.parametrize("fields", [{}, {"signs": True, "has_trusted_keys": True, "has_fallbacks": True}])

@@ -2,6 +2,7 @@
 
 import os
 import re
+import subprocess
 import sys
 from pathlib import Path
 
@@ -53,3 +54,12 @@ def test_commands_in_the_first_backup_guide_succeed_and_print_the_documented_out
             assert done.failed == "", done.printed
             assert not_printed(block.prints, done.printed) == [], done.printed
     assert not (tmp_path / "work" / "trial").exists()
+
+
+def test_without_bao_the_blocks_that_start_the_server_end_and_name_the_missing_program(tmp_path):
+    blocks = [block.text for block in blocks_of(PAGE) if block.heading.startswith("2.")]
+    script = "\n".join(blocks).replace("bao ", "missing-bao ")
+    done = subprocess.run(
+        ["bash"], input=script, cwd=tmp_path, capture_output=True, text=True, timeout=40, check=False
+    )
+    assert (done.returncode, "missing-bao: command not found" in done.stderr) == (1, True)

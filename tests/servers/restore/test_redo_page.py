@@ -154,7 +154,9 @@ def test_the_roll_back_page_repeats_the_revocations_and_rotations_a_restore_undi
         admin.paste(*block)
     ciphertext = re.search(r"vault:v2:[\w+/=]+", admin.paste(TRANSIT, 3, CIPHERTEXT=ciphertext))[0]
     repair_passwords(admin, postgres)
+    admin.paste("Delete the safety backup")
 
+    assert safety not in admin.run('bao-backup list --config "$DOCUMENT"')
     assert not admin.not_pasted
     assert accessors(admin) == wanted | {parent["accessor"]}
     assert admin.write("transit/decrypt/app", ciphertext=ciphertext)["plaintext"] == PLAINTEXT
