@@ -3,8 +3,8 @@ name: bao-backup
 description: Backs up OpenBao and HashiCorp Vault Raft clusters to object storage, by OpenBaoCluster documents.
 type: application
 # Both are the program's version; a test holds them to pyproject.toml.
-version: 0.11.0
-appVersion: "0.11.0"
+version: 0.12.0
+appVersion: "0.12.0"
 kubeVersion: ">=1.28.0-0"
 keywords: [backup, disaster-recovery, openbao, raft, restore, snapshot, vault]
 # The bucket with a tick, as an image that needs no server.

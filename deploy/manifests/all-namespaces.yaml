@@ -24,7 +24,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   podSelector:
     matchLabels:
@@ -49,7 +49,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   maxUnavailable: 1
   selector:
@@ -67,7 +67,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -78,7 +78,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 rules:
 - apiGroups:
   - openbao.org
@@ -172,7 +172,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -191,7 +191,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -219,7 +219,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -238,7 +238,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   type: ClusterIP
   selector:
@@ -259,7 +259,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   replicas: 2
   revisionHistoryLimit: 3
@@ -293,13 +293,13 @@ spec:
           type: RuntimeDefault
       containers:
       - name: manager
-        image: registry.example/bao-backup:0.11.0
+        image: registry.example/bao-backup:0.12.0
         imagePullPolicy: IfNotPresent
         args:
         - operator
         - --listen=0.0.0.0:9180
         - --log-format=json
-        - --image=registry.example/bao-backup:0.11.0
+        - --image=registry.example/bao-backup:0.12.0
         - --image-pull-policy=IfNotPresent
         - --allowed={"audiences":[],"egressRules":false,"endpoints":[],"images":[],"plainHttp":[],"priorityClasses":[],"refusedSecrets":[],"serviceAccounts":[],"variables":["*_PROXY","*_proxy","AWS_*","AZURE_*","BAO_BACKUP_VERBOSE","GCE_METADATA_HOST","GOOGLE_*","IDENTITY_*","SSL_CERT_FILE","TZ"],"volumes":["configMap","downwardAPI","emptyDir","persistentVolumeClaim","projected","secret"]}
         - --max-runs=0
@@ -372,7 +372,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -393,7 +393,7 @@ spec:
     expression: request.operation == 'CREATE' || object.?spec != oldObject.?spec
   variables:
   - name: images
-    expression: '["^registry[.]example/bao-backup:0[.]11[.]0$"]'
+    expression: '["^registry[.]example/bao-backup:0[.]12[.]0$"]'
   - name: serviceAccounts
     expression: '[]'
   - name: volumeKinds
@@ -499,7 +499,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -558,7 +558,7 @@ spec:
       != 'bao-backup'
   variables:
   - name: images
-    expression: '["^registry[.]example/bao-backup:0[.]11[.]0$"]'
+    expression: '["^registry[.]example/bao-backup:0[.]12[.]0$"]'
   - name: serviceAccounts
     expression: '[]'
   - name: volumeKinds
@@ -666,7 +666,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   policyName: documents.bao-backup.bao-backup
   validationActions:
@@ -680,7 +680,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   policyName: manager.bao-backup.bao-backup
   validationActions:

@@ -17,7 +17,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   podSelector:
     matchLabels:
@@ -42,7 +42,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   maxUnavailable: 1
   selector:
@@ -60,7 +60,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -72,7 +72,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 rules:
 - apiGroups:
   - openbao.org
@@ -167,7 +167,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 rules:
 - apiGroups:
   - coordination.k8s.io
@@ -195,7 +195,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -214,7 +214,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -233,7 +233,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   type: ClusterIP
   selector:
@@ -254,7 +254,7 @@ metadata:
     app.kubernetes.io/component: manager
     app.kubernetes.io/instance: bao-backup
     app.kubernetes.io/name: bao-backup
-    app.kubernetes.io/version: 0.11.0
+    app.kubernetes.io/version: 0.12.0
 spec:
   replicas: 2
   revisionHistoryLimit: 3
@@ -288,13 +288,13 @@ spec:
           type: RuntimeDefault
       containers:
       - name: manager
-        image: registry.example/bao-backup:0.11.0
+        image: registry.example/bao-backup:0.12.0
         imagePullPolicy: IfNotPresent
         args:
         - operator
         - --listen=0.0.0.0:9180
         - --log-format=json
-        - --image=registry.example/bao-backup:0.11.0
+        - --image=registry.example/bao-backup:0.12.0
         - --image-pull-policy=IfNotPresent
         - --namespace=my-namespace
         - --allowed={"audiences":[],"egressRules":false,"endpoints":[],"images":[],"plainHttp":[],"priorityClasses":[],"refusedSecrets":[],"serviceAccounts":[],"variables":["*_PROXY","*_proxy","AWS_*","AZURE_*","BAO_BACKUP_VERBOSE","GCE_METADATA_HOST","GOOGLE_*","IDENTITY_*","SSL_CERT_FILE","TZ"],"volumes":["configMap","downwardAPI","emptyDir","persistentVolumeClaim","projected","secret"]}

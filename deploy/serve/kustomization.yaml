@@ -9,7 +9,7 @@ namespace: my-namespace
 images:
 - name: bao-backup
   newName: registry.example/bao-backup
-  newTag: 0.11.0
+  newTag: 0.12.0
 
 patches:
 # The OpenBao operator creates this ServiceAccount and this Secret. Without it, name your own.

@@ -7,4 +7,4 @@ connects the parts. Nothing runs on import.
 Programs that use this package import `bao_backup.api`. Everything else is private.
 """
 
-__version__ = "0.11.0"
+__version__ = "0.12.0"
