@@ -21,8 +21,8 @@ _UNKNOWN_BACKUPS = (
 )
 _UNKNOWN_RESTORES = (
     "Restore records are not authenticated: anybody who can write to a target can add one. A restore by bao "
-    "or vault leaves none, nor does one that was killed, could write to no target, or ran with bao-backup "
-    "0.11.0 or earlier."
+    "or vault leaves none, nor does one that was killed, or could write to no target. Releases before 0.12.0 "
+    "did not record every restore."
 )
 #: Notes on what the report cannot know.
 LIMITS = (_UNREAD_BYTES, _UNKNOWN_BACKUPS, _UNKNOWN_RESTORES)

@@ -1,7 +1,7 @@
 """Lists a cluster's restores for the report, from restore records and safety backups."""
 
 from collections.abc import Iterable, Iterator, Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from enum import StrEnum
 
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND, folder_of, parse_key, plain_key
@@ -9,6 +9,9 @@ from bao_backup.core.report.report import ReportedBackup
 from bao_backup.core.restore.compatibility import are_other_members
 from bao_backup.core.restore.records import RecordedRestore
 from bao_backup.core.values import Moment, Value
+
+#: The longest that a restore is assumed to take, from its safety backup to its record.
+_MAX_DURATION = timedelta(hours=4)
 
 
 class RestoreEvidence(StrEnum):
@@ -69,10 +72,11 @@ def _from_record(restore: RecordedRestore) -> ReportedRestore:
 def _without_record(
     backups: Iterable[ReportedBackup], recorded: Iterable[ReportedRestore], since: datetime
 ) -> Iterator[ReportedRestore]:
-    """Yield an entry for each safety backup of the report period that no record names."""
-    listed = {_name(restore.safety_backup or "") for restore in recorded}
-    for backup in backups:
-        if _is_safety_backup(backup) and backup.taken >= since and _name(backup.key) not in listed:
+    """Yield an entry for each safety backup of the report period that belongs to no record."""
+    safety_backups = [backup for backup in backups if _is_safety_backup(backup) and backup.taken >= since]
+    listed = {_name(_safety_key(restore, safety_backups)) for restore in recorded}
+    for backup in safety_backups:
+        if _name(backup.key) not in listed:
             listed.add(_name(backup.key))  # other targets have copies
             yield ReportedRestore(
                 time=backup.taken,
@@ -80,6 +84,22 @@ def _without_record(
                 safety_backup=backup.key,
                 servers=backup.servers,
             )
+
+
+def _safety_key(restore: ReportedRestore, safety_backups: Iterable[ReportedBackup]) -> str:
+    """Return the key of a recorded restore's safety backup, or "" if it has none.
+
+    A record of 0.11.0 has neither that key nor an outcome. It gets its servers' last safety backup before it.
+    """
+    if restore.outcome:
+        return restore.safety_backup or ""
+    earlier = [
+        (backup.taken, backup.key)
+        for backup in safety_backups
+        if restore.time - _MAX_DURATION <= backup.taken <= restore.time
+        and not are_other_members(restore.servers, backup.servers)
+    ]
+    return max(earlier, default=(restore.time, ""))[1]
 
 
 def _is_safety_backup(backup: ReportedBackup) -> bool:

@@ -8,6 +8,7 @@ import pytest
 import yaml
 from tests.cli.commands.test_report import HOSTILE, Page
 from tests.harness.receivers import Hook
+from tests.project.tree import ROOT
 
 from bao_backup import api
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
@@ -89,6 +90,28 @@ def test_a_safety_backup_is_listed_with_its_record_or_else_by_itself(site, monke
     assert [(each["evidence"], each["safetyBackup"]) for each in listed(site)] == [
         ("safety backup without a record", safety)
     ]
+
+
+@pytest.mark.parametrize(
+    ("ended", "change", "is_paired"),
+    [
+        ("01-15-18", {}, True),
+        ("01-15-09", {}, False),
+        ("05-15-18", {}, False),
+        ("01-15-18", {"servers": ["staging.example:8201"]}, False),
+        ("01-15-18", {"outcome": "RestoreSucceeded"}, False),
+    ],
+    ids=["as recorded", "earlier", "much later", "other servers", "a newer record without a safety backup"],
+)
+def test_an_old_record_and_its_safety_backup_are_one_restore(command, tmp_path, ended, change, is_paired):
+    target = shutil.copytree(ROOT / "tests/data/releases/13f121ab/rolled-back", tmp_path / "rolled-back")
+    (record,) = target.glob("*/*/restores/*-succeeded.snap.json")
+    record.write_text(json.dumps(json.loads(record.read_text()) | change))
+    record.rename(record.with_name(record.name.replace("01-15-18", ended)))
+    options = ("--target", target.as_uri(), "--since", "2027-01-01", "-o", "json")
+    evidence = [each["evidence"] for each in command("report", *options, config=None).json["restores"]]
+    assert ("safety backup without a record" not in evidence) == is_paired
+    assert evidence == ["record"] or not is_paired
 
 
 def test_a_dry_run_and_a_refused_restore_leave_no_record(site):
