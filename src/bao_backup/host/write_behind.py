@@ -21,8 +21,9 @@ class WriteBehind:
         """Record that `count` more bytes were written."""
         self._size += count
         if self._size - self._writeback_offset >= _WRITE_BEHIND_BYTES and hasattr(os, "posix_fadvise"):
+            # On the whole file, this also frees the pages that are written. They cost less than new ones.
             with suppress(OSError):  # `fsync` reports all errors
-                os.posix_fadvise(self._descriptor, self._writeback_offset, 0, os.POSIX_FADV_DONTNEED)
+                os.posix_fadvise(self._descriptor, 0, 0, os.POSIX_FADV_DONTNEED)
             self._writeback_offset = self._size
 
 

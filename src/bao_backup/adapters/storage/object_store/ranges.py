@@ -16,7 +16,7 @@ from bao_backup.host.futures import start_in_background
 
 RANGE_BYTES = 3 * MIB
 #: The most ranges that the process holds in memory, or is waiting for.
-MAX_RANGES = 10
+MAX_RANGES = 9
 #: Ranges may share a slow line. Those in flight must arrive within the shortest timeout of a request.
 MAX_SECONDS_AHEAD = 4.0
 
