@@ -137,3 +137,11 @@ def test_the_slower_the_line_the_fewer_bytes_are_in_flight(monkeypatch, seconds,
         in_flight.append(len(started) - number)
         now[0] += seconds
     assert max(in_flight) in most
+
+
+@pytest.mark.parametrize(("seconds", "mib"), [(0.01, 4), (1.25, 4), (2.5, 2), (5, 1), (50, 1)])
+def test_a_quick_first_call_allows_up_to_four_times_its_bytes(monkeypatch, seconds, mib):
+    monkeypatch.setattr(prefetching, "time", SimpleNamespace(monotonic=lambda: seconds))
+    line = prefetching._Line(MAX_PREFETCHED_BYTES)
+    line.record(1 << 20, started=0)
+    assert line.max_bytes == mib << 20

@@ -25,6 +25,8 @@ MAX_PREFETCHED_ITEMS = 3 * MAX_CALLS
 MIN_PREFETCHED_BYTES = MIB // 4
 #: Roughly how many seconds the calls in flight may delay each other.
 MAX_QUEUE_SECONDS = 5.0
+#: A shorter share of that time counts as this much, because a short burst says little about a line.
+MIN_OBSERVED_SHARE = 0.25
 
 
 class _Call[T, R](NamedTuple):
@@ -45,6 +47,7 @@ class _Line:
         self._transfers: deque[tuple[float, int]] = deque(maxlen=MAX_PREFETCHED_ITEMS)
         #: The duration of the quickest call, which stands for one that waited for no other.
         self._min_seconds = math.inf
+        self._first_start = math.inf
         self.max_bytes = MIN_PREFETCHED_BYTES
 
     def record(self, size: int, started: float) -> None:
@@ -54,7 +57,11 @@ class _Line:
         self._min_seconds = min(self._min_seconds, now - started)
         since = now - self._min_seconds - MAX_QUEUE_SECONDS
         carried = sum(size for ended, size in self._transfers if ended > since)
-        self.max_bytes = min(max(carried, MIN_PREFETCHED_BYTES), self._limit)
+        # During the first seconds, the rate so far stands for the rest of them.
+        self._first_start = min(self._first_start, started)
+        share = min((now - self._first_start) / MAX_QUEUE_SECONDS, 1)
+        expected = int(carried / max(share, MIN_OBSERVED_SHARE))
+        self.max_bytes = min(max(expected, MIN_PREFETCHED_BYTES), self._limit)
 
 
 def prefetch[T, R](
