@@ -137,7 +137,7 @@ def of_any_size(request, monkeypatch):
     """Runs a test also as if the backups were too large to be fetched ahead."""
     if request.param == "streamed":
         monkeypatch.setattr(series, "MAX_PREFETCHED_BYTES", 100)
-        monkeypatch.setattr(prefetch, "MAX_PREFETCHED_BYTES", 100)
+        monkeypatch.setitem(prefetch.prefetch.__kwdefaults__, "max_bytes", 100)
 
 
 def test_a_history_needs_three_requests_for_each_backup_and_begins_with_the_newest_alone(bucket):
@@ -258,7 +258,7 @@ def test_a_cancellation_ends_a_history_whose_store_hangs(bucket, suffix):
 @pytest.mark.parametrize("fault", ["none", "damaged", "former identity"])
 def test_backups_do_not_pile_up_in_memory(bucket, tmp_path, monkeypatch, fault):
     """The collector is off: a reference cycle must not hold a backup's bytes either."""
-    monkeypatch.setattr(prefetch, "MAX_PREFETCHED_BYTES", 4 * MIB)
+    monkeypatch.setitem(prefetch.prefetch.__kwdefaults__, "max_bytes", 4 * MIB)
     body = altered({b"zz/%03d" % number: bytes(MIB // 256) for number in range(256)}, level=0)
     recipient = key_pair(tmp_path / "former").recipient if fault == "former identity" else None
     bucket.add(30, body, recipient, flipped if fault == "damaged" else bytes)
